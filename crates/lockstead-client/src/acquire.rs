@@ -1,74 +1,85 @@
-//! The acquire call, and the release of grants that nobody will use.
+//! The acquire call: its polls, and the moment at which it hands over its [`Leftovers`].
 //!
-//! A node cannot know that nobody has read its answer. So a call that is dropped sends its request once more, without a
-//! wait. That finds the grant, if there is one, and the client releases it. A grant with an owner is never released that
-//! way: another program with the same owner may be counting on it already.
+//! An acquire needs a place from the client's admission. The cancel of a dropped call keeps that place, so callers that
+//! give up on a slow cluster can't multiply the work either.
 //!
-//! A try in a batch can't be taken back by closing its connection, so the client listens for its answer even after the
-//! call. It can release that grant only if nobody else can get it: acquires with an owner or a caller's request id go alone.
-//!
-//! An acquire needs a place from the client's admission. The withdrawal of a dropped call keeps that place, so callers
-//! that give up on a slow cluster can't multiply the work either.
+//! Invariants:
+//! 1. A request id that the caller has chosen is never cancelled, and its unseen grant is never released: another program
+//!    may share the id.
+//! 2. A caller never learns an id that is cancelled, or the token of a grant that is. A cancel may arrive much later, and
+//!    would end a hold that the caller counts on by then.
 
-use std::collections::HashMap;
 use std::future::{Future, pending};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::BoxFuture;
 use hyper::StatusCode;
-use lockstead_api::{ACQUIRE_PATH, AcquireAnswer, ErrorBody, ErrorCode, NewerCode, Refusal};
+use lockstead_api::{ACQUIRE_PATH, AcquireAnswer, AcquireRequest, ErrorBody, ErrorCode, NewerCode, Refusal};
 use lockstead_core::Fence;
 use tokio::runtime::Handle;
-use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use crate::admission::{Ticket, TurnedAway};
-use crate::batch_reply::{BatchReply, Kind, LateAnswers};
+use crate::batch_reply::{Kind, LateAnswers};
 use crate::client::{Client, post, read, refused, with_code};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::lease::Lease;
+use crate::leftovers::{Leftovers, grant_in};
 use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
 use crate::process::Repeatable;
 use crate::random;
-use crate::request::{Acquire, Wait};
+use crate::request::{Acquire, OLDER_WAIT_MAX, POLL_MAX};
 use crate::terms::AcquireTerms;
 use crate::transport::Plan;
 use crate::tries::{Copies, Decided, Tries};
 
-/// How often a refusal is checked again because another copy of the request may have got the lock.
-const RECHECKS_MAX: u32 = 2;
-
-/// Who releases a grant that the caller has not seen.
+/// Who gets the token of a grant.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unseen {
-    /// The client.
-    IsReleased,
-    /// Nobody: the caller has chosen the request id, and may have the grant from an earlier call.
-    IsKept,
+pub(crate) enum Taker {
+    /// A guard, which never renews a lease that is over. So a grant that comes too late can be cancelled.
+    Guard,
+    /// The caller, who may renew or release even such a grant.
+    Caller,
 }
 
-/// The locks whose unseen grants are being released, if a later call could get the same grant by its request id.
-/// That call has to wait, or its lock would be released under it. Each withdrawal holds a receiver.
-#[derive(Debug, Default)]
-pub(crate) struct Withdrawals(Mutex<HashMap<String, watch::Sender<()>>>);
-
-/// A request that may have been granted. Dropping it releases that grant in the background.
+/// An acquire under way. Dropping it cancels the acquire in the background, if that may have left anything.
 struct Pending<'a> {
     client: &'a Client,
+    asking: Asking<'a>,
+    tries: Tries<'a>,
+    runtime: Handle,
+    /// The leader keeps a place in the queue for the next poll.
+    keeps_place: bool,
+    /// The grants that the caller has not got.
+    grants: Vec<AcquireAnswer>,
+    /// Set once the request id is being cancelled.
+    cancel: Option<JoinHandle<()>>,
+}
+
+/// The parts from which the requests of an acquire are made.
+struct Asking<'a> {
     request: &'a Acquire,
     terms: &'a AcquireTerms,
     request_id: &'a str,
-    unseen: Unseen,
     ticket: Arc<Ticket>,
-    runtime: Handle,
-    may_be_granted: AtomicBool,
     /// A node has refused the rule of this host's zone, because it is too old for it.
-    omits_zone_rule: AtomicBool,
-    /// `None` if even a request without a wait goes alone.
+    omits_zone_rule: bool,
+    /// `None` if even a request without a wait goes alone. Nobody takes back the grant of an owner or of a caller's request
+    /// id, so only closing its own connection withdraws such a request.
     late: Option<LateAnswers>,
+}
+
+/// One request of an acquire, with its copies.
+#[derive(Clone, Copy)]
+struct Poll {
+    wait_max: Duration,
+    /// Another one follows if it ends with `held`.
+    has_more: bool,
+    /// It says so to the node.
+    is_continued: bool,
 }
 
 impl Client {
@@ -78,11 +89,11 @@ impl Client {
     /// It tries for [`Acquire::wait`] + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
     /// already waited, so a lost response costs neither the grant nor the place in the queue.
     ///
-    /// If this call is dropped, a grant that it has just got is released in the background. With an [`Acquire::owner`]
-    /// or an [`Acquire::request_id`] the grant is kept, because the same request gets it again.
+    /// If a try has no definite answer, or this call is dropped, the request is cancelled, so that it leaves no lock behind.
+    /// With an [`Acquire::owner`] or an [`Acquire::request_id`] a grant is kept, because the same request gets it again.
     ///
     /// # Errors
-    /// [`CallError`]; an unknown outcome names the request id. Terms that don't go together are a
+    /// [`CallError`]; an unknown outcome names a request id for the next call. Terms that don't go together are a
     /// [`CallError::BadRequest`], and nothing is sent.
     pub async fn acquire_with(
         &self,
@@ -93,7 +104,7 @@ impl Client {
     }
 
     /// As [`Client::acquire_with`], for a program that may be about to exit. If `given_up` ends first, this returns `None`,
-    /// but only after it has released a grant that raced the cancellation.
+    /// but only after it has given back a grant that raced the cancellation.
     ///
     /// # Errors
     /// As of [`Client::acquire_with`].
@@ -104,153 +115,120 @@ impl Client {
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
         terms.check(request)?;
-        let unseen = if request.request_id.is_some() { Unseen::IsKept } else { Unseen::IsReleased };
-        self.acquire_or_withdraw(request, terms, unseen, given_up).await
+        self.acquire_or_withdraw(request, terms, Taker::Caller, given_up).await
     }
 
     pub(crate) async fn acquire_or_withdraw(
         &self,
         request: &Acquire,
         terms: &AcquireTerms,
-        unseen: Unseen,
+        taker: Taker,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
         let request_id = request.request_id.clone().map_or_else(random::request_id, Ok)?;
-        let pending = Pending::new(self, request, terms, &request_id, unseen, self.shared.admission.ticket().into());
+        let mut pending = Pending::new(self, request, terms, &request_id);
         tokio::select! {
             biased;
-            reply = pending.send() => return reply.map(Some),
+            reply = pending.acquire(taker) => return reply.map(Some),
             () = given_up => {}
         }
-        let _ended_with_the_runtime = join_all(pending.withdraw().into_iter().chain(pending.release_late(None))).await;
+        pending.withdraw();
+        pending.until_cancelled(Duration::MAX).await;
         Ok(None)
-    }
-
-    /// Releases a grant that its call will not use, unless a guard has it from the same request id.
-    async fn give_back(&self, grant: &AcquireAnswer, repeatable: Option<Repeatable>) {
-        let token = grant.token.into();
-        let claimed = repeatable.map(|request| request.begin_use().claim_release(self, &grant.name, &token));
-        if !matches!(claimed, Some(None)) {
-            self.release_unused(&grant.name, token).await;
-        }
     }
 }
 
 impl<'a> Pending<'a> {
-    fn new(
-        client: &'a Client,
-        request: &'a Acquire,
-        terms: &'a AcquireTerms,
-        request_id: &'a str,
-        unseen: Unseen,
-        ticket: Arc<Ticket>,
-    ) -> Self {
+    fn new(client: &'a Client, request: &'a Acquire, terms: &'a AcquireTerms, request_id: &'a str) -> Self {
         let late = (request.owner.is_none() && request.request_id.is_none()).then(LateAnswers::default);
-        let (runtime, may_be_granted) = (Handle::current(), false.into());
+        let ticket = client.shared.admission.ticket().into();
         Self {
             client,
-            request,
-            terms,
-            request_id,
-            unseen,
-            ticket,
-            runtime,
-            may_be_granted,
-            omits_zone_rule: false.into(),
-            late,
+            asking: Asking { request, terms, request_id, ticket, omits_zone_rule: false, late },
+            tries: client.tries_for(Copies::Many, request.wait.length()),
+            runtime: Handle::current(),
+            keeps_place: false,
+            grants: Vec::new(),
+            cancel: None,
         }
     }
 
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
     #[inline(never)]
-    fn send(&self) -> BoxFuture<'_, Result<Reply<AcquireOutcome>, CallError>> {
+    fn acquire(&mut self, taker: Taker) -> BoxFuture<'_, Result<Reply<AcquireOutcome>, CallError>> {
         Box::pin(async move {
-            if let Some(repeatable) = self.repeatable() {
-                self.client.shared.withdrawals.until_over(self.lowest_name()).await;
-                repeatable.until_released().await;
+            let mut reply = self.send().await;
+            if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = &mut reply {
+                self.hand_out(granted, taker).await?;
+            } else {
+                self.start_cancel(None, None);
+                self.until_cancelled(self.client.clean_up_time()).await;
             }
-            // The time in the queue counts towards the wait.
-            let tries = self.tries();
-            let turned_away = |TurnedAway| CallError::turned_away(self.client.router.last_failure());
-            self.ticket.until_admitted(tries.deadline()).await.map_err(turned_away)?;
-            let reply = self.send_with_heartbeats(tries).await;
-            match &reply {
-                Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) => {
-                    self.release_late(Some(granted.answer.fence));
-                }
-                // The caller is told the request id, and may still ask for the grant.
-                Err(CallError::OutcomeUnknown { .. }) => drop(self.take_late()),
-                _ => {}
-            }
-            reply.map_err(|error| {
-                self.may_be_granted.store(false, Ordering::Relaxed);
-                self.explain(error)
-            })
+            reply.map_err(|error| self.explain(error))
         })
     }
 
-    fn tries(&self) -> Tries<'a> {
-        self.client.tries_for(Copies::Many, self.request.wait.length())
-    }
-
-    async fn send_with_heartbeats(&self, tries: Tries<'_>) -> Result<Reply<AcquireOutcome>, CallError> {
+    async fn send(&mut self) -> Result<Reply<AcquireOutcome>, CallError> {
+        if let Some(repeatable) = Repeatable::of(self.asking.request, self.asking.terms) {
+            repeatable.until_released().await;
+        }
+        let ticket = Arc::clone(&self.asking.ticket);
+        // The time in the queue counts towards the wait.
+        let admitted = ticket.until_admitted(self.tries.deadline()).await;
+        admitted.map_err(|TurnedAway| CallError::turned_away(self.client.router.last_failure()))?;
         tokio::select! {
             biased;
-            reply = self.send_in_turns(tries) => reply,
-            never = self.ticket.send_heartbeats() => match never {},
+            reply = self.send_polls() => reply,
+            never = ticket.send_heartbeats() => match never {},
         }
     }
 
-    /// Requests of at most 50 s of waiting each, until the whole wait is over. A busy client first tries without a wait,
-    /// so that a free lock needs no connection of its own.
-    async fn send_in_turns(&self, mut tries: Tries<'_>) -> Result<Reply<AcquireOutcome>, CallError> {
-        let (request, mut rechecks, mut behind) = (self.request, 0, Vec::new());
-        let mut wait = if self.ticket.is_busy { Wait::No } else { request.wait };
+    /// Polls until the whole wait is over. A busy client first tries without a wait, so that a free lock needs no
+    /// connection of its own.
+    async fn send_polls(&mut self) -> Result<Reply<AcquireOutcome>, CallError> {
+        let (mut may_wait, mut behind) = (!self.asking.ticket.is_busy, Vec::new());
         loop {
-            let asked_at = tries.elapsed();
-            tries.set_copies(if wait.next(asked_at).ask.is_zero() { Copies::Many } else { Copies::One });
-            let decided = tries.until_decided(|waited| self.plan(wait, waited)).await?;
-            let reply = match reply(&decided, self.request_id) {
+            let (takes_polls, asked_at) = (self.client.router.takes_polls(), self.tries.elapsed());
+            let wait_max = match (may_wait, takes_polls) {
+                (false, _) => Duration::ZERO,
+                (true, true) => POLL_MAX,
+                (true, false) => OLDER_WAIT_MAX,
+            };
+            let next = self.asking.request.wait.next(asked_at, wait_max);
+            let poll = Poll { wait_max, has_more: next.more, is_continued: next.more && takes_polls };
+            self.tries.set_copies(if next.ask.is_zero() { Copies::Many } else { Copies::One });
+            let decided = self.tries.until_decided(|waited| self.asking.plan(poll, waited)).await?;
+            self.grants.extend(decided.others.iter().filter_map(grant_in));
+            let reply = match reply(&decided, self.asking.request_id) {
                 Err(error) if error.newer_code() == Some(NewerCode::ClockAhead) => {
                     self.client.router.failed(&decided.endpoint);
                     behind.push(decided.endpoint);
-                    if self.have_all_refused(&behind) || !tries.have_time() {
+                    if self.have_all_refused(&behind) || !self.tries.have_time() {
                         return Err(error);
                     }
                     continue;
                 }
-                Err(error)
-                    if error.refuses_field("zone_rule") && !self.omits_zone_rule.swap(true, Ordering::Relaxed) =>
-                {
+                Err(error) if error.refuses_field("zone_rule") && !self.asking.omits_zone_rule => {
+                    self.asking.omits_zone_rule = true;
+                    continue;
+                }
+                Err(error) if poll.is_continued && may_refuse_polls(&error) => {
+                    self.client.router.poll_refused();
                     continue;
                 }
                 reply => reply?,
             };
-            if let AcquireOutcome::Granted(granted) = &reply.outcome {
-                self.ticket.note_grant(&granted.answer);
-            }
-            if !matches!(reply.outcome, AcquireOutcome::LimitExceeded { .. }) {
-                self.ticket.note_answer();
-            }
-            let has_wait_ahead = wait != request.wait && !request.wait.next(asked_at).ask.is_zero();
-            wait = request.wait;
-            let goes_on = match &reply.outcome {
+            let is_held = match &reply.outcome {
                 AcquireOutcome::Granted(granted) => {
-                    self.may_be_granted.store(false, Ordering::Relaxed);
-                    self.release_others(&decided, granted);
-                    return Ok(reply);
+                    self.asking.ticket.note_grant(&granted.answer);
+                    false
                 }
-                AcquireOutcome::Held(held) if has_wait_ahead && !held.is_done && tries.have_time() => true,
-                // The copy may have got the lock since. Asked again, it is there, or the copy is closed by then.
-                _ if decided.left_copy => {
-                    rechecks += 1;
-                    rechecks <= RECHECKS_MAX && tries.have_time()
-                }
-                AcquireOutcome::Held(held) => !held.is_done && request.wait.next(asked_at).more,
-                AcquireOutcome::LimitExceeded { .. } => false,
+                AcquireOutcome::Held(held) => !held.is_done,
+                AcquireOutcome::LimitExceeded { .. } => return Ok(reply),
             };
-            self.may_be_granted.store(decided.left_copy, Ordering::Relaxed);
-            if !goes_on {
+            self.asking.ticket.note_answer();
+            (self.keeps_place, may_wait) = (is_held && poll.is_continued, true);
+            if !(is_held && poll.has_more && self.tries.have_time()) {
                 return Ok(reply);
             }
         }
@@ -262,118 +240,110 @@ impl<'a> Pending<'a> {
         behind.len() > endpoints.len() || endpoints.iter().all(|endpoint| behind.contains(endpoint))
     }
 
+    /// Cancels the other copies of a request that was granted, if there may be any.
+    async fn hand_out(&mut self, granted: &mut Granted, taker: Taker) -> Result<(), CallError> {
+        let valid_for = granted.valid_for();
+        let time_max = if valid_for.is_zero() && taker == Taker::Guard {
+            // The cluster may count this grant for longer than the guard does.
+            self.grants.push(granted.answer.clone());
+            self.start_cancel(None, None);
+            Duration::MAX
+        } else {
+            self.start_cancel(Some(granted.answer.fence), None);
+            // Nobody renews the lock meanwhile.
+            valid_for / 8
+        };
+        if self.cancel.is_some() {
+            // The call may still be dropped.
+            self.grants.push(granted.answer.clone());
+            granted.request_id = random::request_id()?;
+            self.until_cancelled(time_max.min(self.client.clean_up_time())).await;
+        }
+        self.grants.clear();
+        Ok(())
+    }
+
     fn explain(&self, error: CallError) -> CallError {
         match error {
             CallError::OutcomeUnknown { last, .. } => {
-                CallError::OutcomeUnknown { request_id: Some(self.request_id.to_owned()), last }
+                let request_id = self.asking.request.request_id.clone().or_else(|| random::request_id().ok());
+                CallError::OutcomeUnknown { request_id, last }
             }
-            CallError::BadRequest(refusal) => CallError::BadRequest(self.terms.explain(refusal)),
+            CallError::BadRequest(refusal) => CallError::BadRequest(self.asking.terms.explain(refusal)),
             other => other,
         }
     }
 
-    fn plan(&self, wait: Wait, waited: Duration) -> Plan {
-        let wait = wait.next(waited).ask;
-        if !wait.is_zero() {
-            self.ticket.begin_wait();
+    /// Gives the call up.
+    fn withdraw(&mut self) {
+        self.start_cancel(None, Some(Arc::clone(&self.asking.ticket)));
+    }
+
+    /// Closes the open copies, and starts to remove the leftovers, if there may be any. The cancel keeps the `ticket`.
+    fn start_cancel(&mut self, kept: Option<Fence>, ticket: Option<Arc<Ticket>>) {
+        self.tries.close();
+        let may_be_queued = self.cancel.is_none() && (self.keeps_place || self.tries.outcome_was_unknown());
+        if self.asking.request.request_id.is_some() || !may_be_queued && self.grants.is_empty() {
+            return;
         }
-        self.may_be_granted.store(true, Ordering::Relaxed);
-        let mut body = self.terms.add_to(self.request.body(self.request_id, wait, waited).into());
-        body.zone_rule.take_if(|_| self.omits_zone_rule.load(Ordering::Relaxed));
-        let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
-        Plan { call, wait, kind: self.late.clone().filter(|_| wait.is_zero()).map(Kind::Acquire) }
-    }
-
-    /// A copy gets a grant of its own if the first one was over when it arrived.
-    fn release_others(&self, decided: &Decided, granted: &Granted) {
-        let grants =
-            decided.others.iter().filter_map(|response| serde_json::from_slice::<AcquireAnswer>(&response.body).ok());
-        for grant in grants.filter(|grant| grant.fence != granted.answer.fence && self.request.owner.is_none()) {
-            let (client, running, repeatable) = (self.client.clone(), self.announce_withdrawal(), self.repeatable());
-            self.runtime.spawn(async move {
-                client.give_back(&grant, repeatable).await;
-                drop(running);
-            });
-        }
-    }
-
-    fn take_late(&self) -> Vec<oneshot::Receiver<BatchReply>> {
-        self.late.as_ref().map(LateAnswers::take).unwrap_or_default()
-    }
-
-    /// Starts to release what batches still bring, unless it is the caller's `own` grant once more.
-    fn release_late(&self, own: Option<Fence>) -> Option<JoinHandle<()>> {
-        let late = Some(self.take_late()).filter(|late| !late.is_empty())?;
+        let leftovers = Leftovers {
+            body: self.asking.body(Duration::ZERO, Duration::ZERO),
+            kept,
+            grants: std::mem::take(&mut self.grants),
+            late: self.asking.late.take().unwrap_or_default(),
+        };
         let client = self.client.clone();
-        Some(self.runtime.spawn(async move {
-            let release = async |receiver: oneshot::Receiver<BatchReply>| {
-                if let Ok(BatchReply::Response(response)) = receiver.await
-                    && let Ok(grant) = serde_json::from_slice::<AcquireAnswer>(&response.body)
-                    && Some(grant.fence) != own
-                {
-                    client.give_back(&grant, None).await;
+        self.cancel = Some(self.runtime.spawn(async move {
+            let heartbeats = async {
+                match &ticket {
+                    Some(ticket) => ticket.send_heartbeats().await,
+                    None => pending().await,
                 }
             };
-            join_all(late.into_iter().map(release)).await;
-        }))
-    }
-
-    /// Starts to find and release the grant, if there may be one.
-    fn withdraw(&self) -> Option<JoinHandle<()>> {
-        let is_kept = self.unseen == Unseen::IsKept || self.request.owner.is_some();
-        if !self.may_be_granted.swap(false, Ordering::Relaxed) || is_kept {
-            return None;
-        }
-        let (client, request_id, running) =
-            (self.client.clone(), self.request_id.to_owned(), self.announce_withdrawal());
-        let (request, terms) = (Acquire { wait: Wait::No, ..self.request.clone() }, self.terms.clone());
-        let ticket = Arc::clone(&self.ticket);
-        Some(self.runtime.spawn(async move {
-            let search = Pending::new(&client, &request, &terms, &request_id, Unseen::IsKept, ticket);
-            let found = search.send_with_heartbeats(search.tries()).await;
-            if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = found {
-                search.release_late(Some(granted.answer.fence));
-                client.give_back(&granted.answer, Repeatable::of(&request, &terms)).await;
+            tokio::select! {
+                biased;
+                () = leftovers.clean_up(&client) => {}
+                never = heartbeats => match never {},
             }
-            drop(running);
-        }))
+        }));
     }
 
-    fn announce_withdrawal(&self) -> Option<watch::Receiver<()>> {
-        self.request.request_id.is_some().then(|| self.client.shared.withdrawals.begin(self.lowest_name()))
-    }
-
-    /// The same for all requests that can get the same grant, in whichever order they name their locks.
-    fn lowest_name(&self) -> &str {
-        self.terms.names(self.request).min().unwrap_or(&self.request.name)
-    }
-
-    /// Set if another call can get the same grant.
-    fn repeatable(&self) -> Option<Repeatable> {
-        Repeatable::of(self.request, self.terms)
+    /// The cancel goes on without the caller if it takes longer.
+    async fn until_cancelled(&mut self, time_max: Duration) {
+        if let Some(cancel) = &mut self.cancel {
+            let _goes_on_alone = timeout(time_max, cancel).await;
+        }
     }
 }
 
 impl Drop for Pending<'_> {
     fn drop(&mut self) {
         self.withdraw();
-        self.release_late(None);
     }
 }
 
-impl Withdrawals {
-    fn begin(&self, name: &str) -> watch::Receiver<()> {
-        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        running.retain(|_, withdrawals| !withdrawals.is_closed());
-        running.entry(name.to_owned()).or_default().subscribe()
+impl Asking<'_> {
+    fn plan(&self, poll: Poll, waited: Duration) -> Plan {
+        let wait = self.request.wait.next(waited, poll.wait_max).ask;
+        if !wait.is_zero() {
+            self.ticket.begin_wait();
+        }
+        let mut body = self.body(wait, waited);
+        body.continued = poll.is_continued;
+        let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
+        Plan { call, wait, kind: self.late.clone().filter(|_| wait.is_zero()).map(Kind::Acquire) }
     }
 
-    pub(crate) async fn until_over(&self, name: &str) {
-        let running = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(name).cloned();
-        if let Some(withdrawals) = running {
-            withdrawals.closed().await;
-        }
+    fn body(&self, wait: Duration, waited: Duration) -> AcquireRequest {
+        let mut body = self.terms.add_to(self.request.body(self.request_id, wait, waited).into());
+        body.zone_rule.take_if(|_| self.omits_zone_rule);
+        body
     }
+}
+
+/// Whether the cluster may be too old for `continued`.
+fn may_refuse_polls(error: &CallError) -> bool {
+    error.refuses_field("continued") || error.newer_code() == Some(NewerCode::NeedsUpgrade)
 }
 
 fn reply(decided: &Decided, request_id: &str) -> Result<Reply<AcquireOutcome>, CallError> {

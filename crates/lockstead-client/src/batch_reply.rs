@@ -12,6 +12,7 @@ pub(crate) enum Kind {
     Acquire(LateAnswers),
     Renew,
     Release,
+    Cancel,
 }
 
 /// The result of a lane or a batch for one of its tries.
@@ -25,8 +26,8 @@ pub(crate) enum BatchReply {
     Turn(watch::Sender<()>),
 }
 
-/// The replies to acquires that were dropped while their batches went on. The call reads them later, to release grants
-/// that nobody will use.
+/// The replies to acquires that were dropped while their batches went on. They are read only if the cluster refuses a
+/// cancel, to release grants that nobody will use.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LateAnswers(Arc<Mutex<Vec<oneshot::Receiver<BatchReply>>>>);
 
@@ -40,6 +41,7 @@ impl Kind {
             Self::Acquire(_) => "acquire",
             Self::Renew => "renew",
             Self::Release => "release",
+            Self::Cancel => "cancel",
         }
     }
 }

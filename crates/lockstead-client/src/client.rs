@@ -17,9 +17,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use crate::acquire::Withdrawals;
 use crate::admission::Admission;
 use crate::batch_reply::Kind;
+use crate::chores::Chores;
 use crate::credentials::Credentials;
 use crate::directory_of;
 use crate::endpoint::{Endpoint, EndpointError};
@@ -63,7 +63,7 @@ impl Default for ClientConfig {
 ///
 /// The client follows the leader, goes on to the next endpoint after a failure, and retries what is safe to retry.
 /// Dropping the future of a call withdraws its request: a waiting acquire leaves the queue, and a grant that raced the
-/// drop is released.
+/// drop is given back, unless it has an owner or your own request id.
 ///
 /// Renewals, releases and acquires without a wait share a request if they are made at the same time. So one client for all
 /// tasks is much faster than one for each. No call is delayed to fill a batch. If the cluster can't keep up, new
@@ -86,7 +86,7 @@ pub(crate) struct Shared {
     pub(crate) admission: Arc<Admission>,
     pub(crate) lanes: Arc<Lanes>,
     pub(crate) turns: Turns,
-    pub(crate) withdrawals: Withdrawals,
+    pub(crate) chores: Chores,
     /// The longest keep that the cluster has allowed.
     pub(crate) longest_keep_ms: AtomicU64,
     /// Whether a task was warned that it waits for itself.
@@ -151,9 +151,26 @@ impl Client {
         }
     }
 
+    /// Releases the lock of a guard, with the result of its run if it has one.
+    pub(crate) async fn release_run(
+        &self,
+        name: &str,
+        token: &Secret,
+        result: Option<(JobResult, Option<u8>)>,
+    ) -> Result<ReleaseOutcome, CallError> {
+        let reply = match self.release_with(name, token.clone(), result).await {
+            // An older node knows a failure, but not its cause.
+            Err(error) if error.refuses_field("exit_code") || error.refuses_field("result") => {
+                self.release_with(name, token.clone(), Some((JobResult::Failed, None))).await
+            }
+            reply => reply,
+        };
+        Ok(reply?.outcome)
+    }
+
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
     #[inline(never)]
-    pub(crate) fn release_with<'a>(
+    fn release_with<'a>(
         &'a self,
         name: &'a str,
         token: Secret,
@@ -167,9 +184,7 @@ impl Client {
             let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(&call) }).await?;
             let outcome = match decided.response.status {
                 StatusCode::OK => ReleaseOutcome::Released,
-                StatusCode::CONFLICT if decided.left_copy || tries.outcome_was_unknown() => {
-                    not_holder(&decided, ReleaseOutcome::Released)?
-                }
+                StatusCode::CONFLICT if tries.outcome_was_unknown() => not_holder(&decided, ReleaseOutcome::Released)?,
                 StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
                 _ => return Err(refused(&decided)),
             };

@@ -36,7 +36,7 @@ pub enum ReleaseError {
     /// guards it.
     #[error("the lock was over before it was released")]
     NotHolder,
-    /// No usable answer came. The TTL ends the lock; nothing has to be done.
+    /// No usable answer came. Nothing has to be done: the TTL ends the lock, unless a guard releases it in the background.
     #[error(transparent)]
     Call(#[from] CallError),
 }
@@ -69,11 +69,11 @@ pub enum CallError {
         /// What the last try met at each node.
         last: String,
     },
-    /// It may or may not have taken effect. An acquire: call again with the same request id, which brings the grant if
-    /// there is one; else the TTL ends it. A release or renewal: call again.
+    /// It may or may not have taken effect. Call again. If you chose the request id of an acquire, the same id brings the
+    /// grant if there is one; else the TTL ends it. Any other acquire is cancelled.
     #[error("it may or may not have taken effect: {last}")]
     OutcomeUnknown {
-        /// The request id of an acquire.
+        /// The request id with which to repeat an acquire: yours, or an unused one in place of the one that is cancelled.
         request_id: Option<String>,
         /// What the last try met at each node.
         last: String,
@@ -114,6 +114,17 @@ impl CallError {
     /// Whether a node has refused this field of the request, as an older one does if it doesn't know the field.
     pub(crate) fn refuses_field(&self, field: &str) -> bool {
         matches!(self, Self::BadRequest(refusal) if refusal.body.error.field.as_deref() == Some(field))
+    }
+
+    /// Whether no node has answered, so that the same call may succeed later.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        match self {
+            Self::Unreachable { .. }
+            | Self::NoQuorum { .. }
+            | Self::OutcomeUnknown { .. }
+            | Self::NotUnderstood { .. } => true,
+            Self::BadRequest(_) | Self::OtherCluster { .. } | Self::File(_) | Self::NoRandomness(_) => false,
+        }
     }
 
     /// See [`Refusal::newer_code`]; `None` if this is no refusal.

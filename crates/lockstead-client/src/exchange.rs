@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::error::Error;
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -185,8 +185,23 @@ pub(crate) struct Exchange {
 
 #[derive(Debug)]
 struct Clients {
-    pooled: Client<Connector, Full<Bytes>>,
+    connector: Connector,
+    pool: RwLock<Pool>,
     unpooled: Client<Connector, Full<Bytes>>,
+}
+
+#[derive(Debug)]
+struct Pool {
+    client: Client<Connector, Full<Bytes>>,
+    created: Instant,
+}
+
+impl Pool {
+    fn new(connector: Connector) -> Self {
+        let mut builder = Client::builder(TokioExecutor::new());
+        builder.pool_idle_timeout(IDLE).pool_timer(TokioTimer::new()).pool_max_idle_per_host(IDLE_PER_NODE_MAX);
+        Self { client: builder.build(connector), created: Instant::now() }
+    }
 }
 
 impl Exchange {
@@ -196,11 +211,19 @@ impl Exchange {
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(CONNECT));
         let connector = over_tls(credentials, connector.map_response(forget_at_close as fn(Stream) -> Stream));
-        let mut builder = Client::builder(TokioExecutor::new());
-        builder.pool_idle_timeout(IDLE).pool_timer(TokioTimer::new());
-        let pooled = builder.pool_max_idle_per_host(IDLE_PER_NODE_MAX).build(connector.clone());
-        let unpooled = builder.pool_max_idle_per_host(0).build(connector);
-        Self { clients: Arc::new(Clients { pooled, unpooled }), key: credentials.key.clone() }
+        let pool = RwLock::new(Pool::new(connector.clone()));
+        let unpooled = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.clone());
+        Self { clients: Arc::new(Clients { connector, pool, unpooled }), key: credentials.key.clone() }
+    }
+
+    /// Gives up the idle connections, because a request that was `sent` at this time has stayed silent. Behind one address
+    /// they may all lead to the same dead host. hyper can only replace its whole pool, so the many waits that end with one
+    /// host do that once.
+    pub(crate) fn forget_idle_connections(&self, sent: Instant) {
+        let mut pool = self.clients.pool.write().unwrap_or_else(PoisonError::into_inner);
+        if pool.created <= sent {
+            *pool = Pool::new(self.clients.connector.clone());
+        }
     }
 
     /// The same connections, for an address that may not be a node's.
@@ -240,11 +263,13 @@ impl Exchange {
         sending: &Sending,
         sent: Moment,
     ) -> Result<Response, SendError> {
-        let http = match sending.connection {
-            Connection::Pooled => &self.clients.pooled,
-            Connection::New | Connection::Streaming => &self.clients.unpooled,
+        let response = match sending.connection {
+            Connection::Pooled => {
+                self.clients.pool.read().unwrap_or_else(PoisonError::into_inner).client.request(request)
+            }
+            Connection::New | Connection::Streaming => self.clients.unpooled.request(request),
         };
-        let response = http.request(request).await.map_err(|error| send_error(&error))?;
+        let response = response.await.map_err(|error| send_error(&error))?;
         let (status, leader, cluster) = (response.status(), leader(&response), cluster(&response));
         if sending.connection == Connection::Streaming && is_event_stream(&response) {
             *sending.stream.lock().unwrap_or_else(PoisonError::into_inner) = Some(response.into_body());

@@ -14,6 +14,7 @@ use crate::hold::{End, Hold, LostReason, until_over};
 use crate::lease::Lease;
 use crate::outcome::Granted;
 use crate::process::{GuardRequest, RegisteredGuard, Registration, Repeatable};
+use crate::request::Acquire;
 use crate::run_job::Unconfirmed;
 use crate::terms::AcquireTerms;
 
@@ -24,6 +25,10 @@ use crate::terms::AcquireTerms;
 ///
 /// A dropped guard is released in the background, by the runtime that made it. A program that ends right after the drop
 /// releases nothing: its TTL ends the lock. [`Guard::release`] waits until it is free.
+///
+/// No lock expires during an outage. So if no node answers the release, the client goes on trying in the background, also
+/// for a guard that has expired. It does not with a [`crate::Lock::request_id`], after [`Guard::keep`], or for a lost lock
+/// with a [`crate::Lock::delay`].
 #[derive(Debug)]
 pub struct Guard {
     fence: u64,
@@ -44,12 +49,12 @@ impl Guard {
     pub(crate) fn of_grant(
         acquire: GuardRequest,
         granted: &Granted,
-        terms: &AcquireTerms,
+        (request, terms): (&Acquire, &AcquireTerms),
         period: Option<SystemTime>,
     ) -> Self {
         let (end, given_up) = oneshot::channel();
-        let (hold, shared) =
-            (Hold::new(acquire.client.clone(), granted), acquire.repeatable.as_ref().map(Repeatable::begin_use));
+        let hold = Hold::new(acquire.client.clone(), request, granted, period);
+        let shared = acquire.repeatable.as_ref().map(Repeatable::begin_use);
         let (lease, loss) = (hold.lease.subscribe(), Arc::clone(&hold.loss));
         let registration =
             RegisteredGuard { acquire, token: Some(granted.answer.token.into()), lease: hold.lease.clone(), loss }
@@ -128,7 +133,8 @@ impl Guard {
         until_over(&mut self.lease.clone()).await;
     }
 
-    /// Releases the lock. It goes on if this is dropped. For a scheduled job, it records neither a success nor a failure.
+    /// Releases the lock. It goes on if this is dropped. For a scheduled job, it records neither a success nor a failure,
+    /// unless the lock was lost: that is a failure.
     ///
     /// # Errors
     /// [`ReleaseError::NotHolder`] if the lock was over before; what was done last may have overlapped with the next

@@ -3,13 +3,14 @@
 use std::fmt;
 use std::future::pending;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use lockstead_api::{JobResult, Secret};
+use lockstead_api::{ErrorCode, JobResult, Secret};
 use lockstead_core::Fence;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::chores::Chore;
 use crate::client::Client;
 use crate::clock::Moment;
 use crate::error::{CallError, ReleaseError};
@@ -17,10 +18,14 @@ use crate::keep::{KEEP_MIN, keep};
 use crate::lease::Lease;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome};
 use crate::process::Counted;
-use crate::request::{Claim, Renew};
+use crate::request::{Acquire, Claim, Renew, whole_ms};
 use crate::route::Router;
 use crate::tries::SILENCE;
 
+/// The TTL of an acquire that gives none.
+const TTL_DEFAULT: Duration = Duration::from_secs(30);
+/// The result of a run whose lock was lost. Its expiry would record the same.
+const FAILED: Option<(JobResult, Option<u8>)> = Some((JobResult::Failed, None));
 /// How often a guard looks at the clock that counts on while the machine is suspended.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
 /// How many renewals of one client are sent at once, and as many releases. This bounds its connections.
@@ -77,7 +82,13 @@ pub(crate) struct Hold {
     name: String,
     token: Secret,
     fence: Fence,
+    /// The TTL that was asked for. The hold's own may be that of another guard with the same token, or of a keep.
     ttl: Duration,
+    has_delay: bool,
+    /// Another program may have the same token, because the caller has chosen the request id.
+    may_be_shared: bool,
+    /// A scheduled job may have run under it.
+    is_run: bool,
     /// Read after the grant had come.
     granted: Moment,
     pub(crate) lease: watch::Sender<Lease>,
@@ -150,12 +161,16 @@ impl Turns {
 }
 
 impl Hold {
-    pub(crate) fn new(client: Client, granted: &Granted) -> Self {
+    pub(crate) fn new(client: Client, request: &Acquire, granted: &Granted, period: Option<SystemTime>) -> Self {
+        let asked = request.ttl.filter(|ttl| !ttl.is_zero()).unwrap_or(TTL_DEFAULT);
         Self {
             name: granted.answer.name.clone(),
             token: granted.answer.token.into(),
             fence: granted.answer.fence,
-            ttl: Duration::from_millis(granted.answer.ttl_ms),
+            ttl: Duration::from_millis(granted.answer.ttl_ms.min(whole_ms(asked).unsigned_abs())),
+            has_delay: !request.delay.is_zero(),
+            may_be_shared: request.request_id.is_some(),
+            is_run: period.is_some() && !granted.valid_for().is_zero(),
             granted: Moment::now(),
             lease: watch::Sender::new(granted.lease),
             loss: Arc::new(Loss { reason: OnceLock::new(), router: Some(Arc::clone(&client.router)) }),
@@ -163,16 +178,15 @@ impl Hold {
         }
     }
 
-    /// Renews until the guard is gone, then keeps the lock or releases it: nothing is sent after that. `shared` is set if
-    /// other guards may have the same token.
+    /// Renews until the guard is gone, then keeps the lock or releases it. `shared` is set if other guards
+    /// may have the same token.
     pub(crate) async fn renew_until(
         self,
         given_up: oneshot::Receiver<End>,
         shared: Option<Counted>,
     ) -> Result<(), ReleaseError> {
         let renewing = async {
-            // Another guard may keep the lock. Its TTL is then the length of that, which no renewal must start again.
-            self.renew_while_held(shared.is_some().then_some(self.ttl)).await;
+            self.renew_while_held().await;
             tracing::warn!("the lock {:?} is lost: {}", self.name, self.loss.reason());
             pending::<()>().await;
         };
@@ -183,13 +197,15 @@ impl Hold {
         };
         let end =
             if matches!(end, End::Keep(length) if self.left_of(length) < KEEP_MIN) { End::Release(None) } else { end };
+        let lease = *self.lease.borrow();
         let _releasing = match (shared, end) {
+            // Another program may count on the token by now.
+            (Some(_), _) if self.is_lost() => return Err(ReleaseError::NotHolder),
             (Some(shared), End::Keep(length)) => {
                 shared.keep(&self.token, self.left_of(length));
                 Some(shared)
             }
-            (Some(shared), _) => match shared.claim_release(&self.client, &self.name, &self.token) {
-                None if self.lease.borrow().valid_for().is_zero() => return Err(ReleaseError::NotHolder),
+            (Some(shared), _) => match shared.claim_release(&self.client, &self.name, &self.token, lease) {
                 None if matches!(end, End::Release(Some((JobResult::Done, _)))) => {
                     return Err(CallError::wrong("another guard with this request id still runs the job").into());
                 }
@@ -204,6 +220,10 @@ impl Hold {
             End::Release(Some((JobResult::Done, _))) => self.succeed().await,
             End::Release(result) => self.release(result).await,
         }
+    }
+
+    fn is_lost(&self) -> bool {
+        self.lease.borrow().valid_for().is_zero()
     }
 
     /// What is left of a time that counts from the grant.
@@ -223,7 +243,7 @@ impl Hold {
         let valid_for = self.lease.borrow().valid_for();
         if valid_for.is_zero() {
             // The work may have overlapped with that of the next holder.
-            let _lost_in_any_case = self.release(Some((JobResult::Failed, None))).await;
+            let _lost_in_any_case = self.release(FAILED).await;
             return Err(ReleaseError::NotHolder);
         }
         let error = match self.client.release_as_done(&self.name, self.token.clone(), self.silence(), valid_for).await {
@@ -232,27 +252,45 @@ impl Hold {
             Err(error) => error.into(),
         };
         let success = self.client.job(&self.name, None).await.ok().and_then(|reply| reply.outcome?.last_success);
-        if success.is_some_and(|run| run.fence == self.fence) { Ok(()) } else { Err(error) }
+        if success.is_some_and(|run| run.fence == self.fence) {
+            return Ok(());
+        }
+        // The caller is told that the job may run again, so it must not become a success later.
+        if matches!(&error, ReleaseError::Call(error) if error.is_unanswered()) && !self.has_delay {
+            self.release_later(FAILED);
+        }
+        Err(error)
     }
 
     async fn release(&self, result: Option<(JobResult, Option<u8>)>) -> Result<(), ReleaseError> {
-        let release = |result| self.client.release_with(&self.name, self.token.clone(), result);
-        let reply = match release(result).await {
-            // An older node knows a failure, but not its cause.
-            Err(error) if error.refuses_field("exit_code") || error.refuses_field("result") => {
-                release(Some((JobResult::Failed, None))).await
-            }
-            reply => reply,
-        };
-        match reply?.outcome {
+        let is_lost = self.is_lost();
+        // A release would skip the delay, or free the lock under another program.
+        if is_lost && (self.has_delay || self.may_be_shared) {
+            return Err(ReleaseError::NotHolder);
+        }
+        let result = result.or(FAILED.filter(|_| is_lost && self.is_run));
+        match self.client.release_run(&self.name, &self.token, result).await {
             // After a lost answer, "not holder" counts as released. This guard may know better.
-            ReleaseOutcome::Released if self.loss.reason.get() != Some(&LostReason::NotHolder) => Ok(()),
-            ReleaseOutcome::Released | ReleaseOutcome::NotHolder => Err(ReleaseError::NotHolder),
+            Ok(ReleaseOutcome::Released) if self.loss.reason.get() != Some(&LostReason::NotHolder) => Ok(()),
+            Ok(ReleaseOutcome::Released | ReleaseOutcome::NotHolder) => Err(ReleaseError::NotHolder),
+            Err(error) if error.is_unanswered() => {
+                self.release_later(result);
+                Err(if is_lost { ReleaseError::NotHolder } else { error.into() })
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Goes on releasing a lock that the cluster may still count. It would be in everybody's way for a TTL after the outage.
+    fn release_later(&self, result: Option<(JobResult, Option<u8>)>) {
+        let is_over = matches!(self.loss.reason.get(), Some(LostReason::NotHolder | LostReason::WrongCluster));
+        if !is_over && !self.may_be_shared {
+            Chore::Release { name: self.name.clone(), token: self.token.clone(), result }.start(&self.client);
         }
     }
 
     fn renewal(&self) -> Renew {
-        Renew { name: self.name.clone(), claim: Claim::Token(self.token.clone()), ttl: None, done: false }
+        Renew { name: self.name.clone(), claim: Claim::Token(self.token.clone()), ttl: Some(self.ttl), done: false }
     }
 
     /// After how much silence another node is asked.
@@ -280,8 +318,8 @@ impl Hold {
     }
 
     /// Renews at a quarter of the TTL, then asks again every second (or eighth of the TTL) until a node answers.
-    async fn renew_while_held(&self, ttl: Option<Duration>) {
-        let request = Renew { ttl, ..self.renewal() };
+    async fn renew_while_held(&self) {
+        let mut request = self.renewal();
         let mut lease = self.lease.subscribe();
         loop {
             let known = *lease.borrow_and_update();
@@ -300,6 +338,12 @@ impl Hold {
                 // Another cluster at the same address is this one, restored: its old locks are over.
                 Err(CallError::OtherCluster { .. }) => return self.loss.end(LostReason::WrongCluster, &self.lease),
                 Ok(RenewOutcome::NotHolder) => return self.loss.end(LostReason::NotHolder, &self.lease),
+                // The cluster has lowered its longest TTL since the grant.
+                Err(CallError::BadRequest(refusal))
+                    if refusal.code() == ErrorCode::InvalidTtl && request.ttl.is_some() =>
+                {
+                    request.ttl = None;
+                }
                 Err(error) => {
                     if let CallError::BadRequest(_) = error {
                         self.client.router.set_last_failure(error.to_string());

@@ -138,7 +138,7 @@ impl Client {
             return Ok(Reply { outcome: (), body: decided.response.body });
         }
         let error = refused(&decided);
-        let may_have_forgotten = path == FORGET_JOB_PATH && (decided.left_copy || tries.outcome_was_unknown());
+        let may_have_forgotten = path == FORGET_JOB_PATH && tries.outcome_was_unknown();
         if may_have_forgotten && error.newer_code() == Some(NewerCode::UnknownJob) {
             let body = serde_json::to_vec(&ChangeJobAnswer::new(name)).unwrap_or_default();
             return Ok(Reply { outcome: (), body: body.into() });

@@ -43,7 +43,7 @@ const SCOUT_LEAD: Duration = Duration::from_millis(500);
 /// The lanes of one client.
 #[derive(Debug, Default)]
 pub(crate) struct Lanes {
-    /// The number of tries in flight that could share a batch: first acquires and releases, then renewals.
+    /// The number of tries in flight that could share a batch: first all but renewals, then renewals.
     under_way: [AtomicUsize; 2],
     /// Only those with a try or a request.
     in_use: Mutex<Vec<Lane>>,

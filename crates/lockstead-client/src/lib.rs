@@ -131,6 +131,10 @@
 //! If the cluster can't keep up, the client holds new acquires back, and sends them in order. A caller that is still held
 //! back shortly before its time is over gets [`CallError::NoQuorum`], which then says "nothing was sent".
 //!
+//! An acquire that has a try without a definite answer is cancelled when it returns, so that no late copy takes the lock. A
+//! cancel or a guard's release that no node answers is repeated in the background, for up to an hour. This ends with the
+//! runtime, so it never delays the program's exit.
+//!
 //! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.
 //!
 //! # Invariants
@@ -143,6 +147,7 @@
 //!    error. The client asks for the id before it sends a request that may wait. Other requests are sent at once, so the
 //!    id stays unknown if their response is lost.
 //! 6. A guard that is lost is never held again, and one that is released or dropped sends no renewal.
+//! 7. A request id that the caller has chosen is never cancelled, and a lost guard never releases its token.
 
 // These two come first, so that the documentation of `Client` begins with `connect`.
 mod client;
@@ -154,6 +159,7 @@ mod backoff;
 mod batch_reply;
 mod batches;
 pub mod blocking;
+mod chores;
 mod clock;
 mod compat;
 mod credentials;
@@ -170,6 +176,7 @@ mod keep;
 mod keys;
 mod lanes;
 mod lease;
+mod leftovers;
 mod limit;
 mod members;
 mod not_acquired;

@@ -12,7 +12,7 @@ use lockstead_api::Secret;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::acquire::Unseen;
+use crate::acquire::Taker;
 use crate::client::Client;
 use crate::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
 #[cfg(unix)]
@@ -183,6 +183,9 @@ impl Lock {
 
     /// An acquire repeated with the same id gets the same lock, token and fence again: 16 to 128 bytes, a secret. Random
     /// by default. Guards of one process that share an id don't exclude each other, and the last of them releases the lock.
+    ///
+    /// Another program may share the id. So the client leaves the lock to expire if its guard was lost, if its release is not
+    /// answered, or if an acquire fails or is dropped after its grant.
     #[must_use]
     pub fn request_id(mut self, request_id: impl Into<String>) -> Self {
         self.request.request_id = Some(request_id.into());
@@ -199,7 +202,7 @@ impl Lock {
 /// # Guards and closures
 impl Lock {
     /// Takes the lock, and renews it until the guard is released or dropped. If this call is dropped, it leaves neither a
-    /// waiter nor a lock behind.
+    /// waiter nor a lock behind, except with a [`Lock::request_id`].
     ///
     /// # Errors
     /// [`AcquireError`].
@@ -217,7 +220,7 @@ impl Lock {
     /// try again after an error, use a guard.
     ///
     /// # Errors
-    /// [`RunError`]. A lock that can't be kept counts as lost: the work may run again.
+    /// [`RunError`]. A lock that can't be kept counts as lost: the work may run again. A release that fails is only logged.
     pub async fn run<T, F: Future<Output = T>>(&self, work: impl FnOnce(u64) -> F) -> Result<T, RunError> {
         if self.is_scheduled() {
             let wrong = CallError::wrong("run can't tell a success from a failure: with a schedule, use run_job");
@@ -236,8 +239,10 @@ impl Lock {
             let warn = |error: &ReleaseError| tracing::warn!("the lock {:?} can't be kept: {error}", self.request.name);
             return guard.keep(length).await.inspect_err(warn).map(|()| done).map_err(|_| RunError::Lost);
         }
-        // If it is not answered, the TTL ends the lock.
-        let _ended_in_any_case = guard.release().await;
+        // A caller that got an error might do the work twice.
+        if let Err(ReleaseError::Call(error)) = guard.release().await {
+            tracing::warn!("the work is done, but the lock {:?} is not released yet: {error}", self.request.name);
+        }
         if was_held { Ok(done) } else { Err(RunError::Lost) }
     }
 
@@ -248,7 +253,7 @@ impl Lock {
     /// [`NotAcquired`].
     pub async fn acquire_explained(&self) -> Result<Guard, NotAcquired> {
         if self.request.request_id.is_some() {
-            // Without a task, a drop is known at once. The next call with this id then waits for the withdrawal.
+            // In a task, the guard of a dropped call could release the token under the next call with this id.
             return self.acquire_explained_unless(pending()).await?.ok_or_else(|| CallError::shut_down().into());
         }
         let (mut sender, answer) = oneshot::channel();
@@ -262,7 +267,7 @@ impl Lock {
     }
 
     /// As [`Lock::acquire_explained`], for a program that may be about to exit. If `given_up` ends first, this returns
-    /// `None`, but only after it has released a grant that raced the cancellation. Other programs can just drop the call.
+    /// `None`, but only after it has given back a grant that raced the cancellation. Other programs can just drop the call.
     ///
     /// # Errors
     /// [`NotAcquired`].
@@ -301,22 +306,17 @@ impl Lock {
         let mut given_up = pin!(given_up);
         let prepared = async {
             let request = self.checked(self.request.clone()).await?;
-            let begun = acquire.repeatable.as_ref().map(|repeatable| repeatable.begin_acquire(&self.client));
+            let begun = acquire.repeatable.as_ref().map(Repeatable::begin_acquire);
             let in_flight = OptionFuture::from(begun).await;
             Ok::<_, CallError>((request, in_flight))
         };
-        let (request, mut in_flight) = tokio::select! {
+        let (request, _in_flight) = tokio::select! {
             biased;
             prepared = prepared => prepared?,
             () = &mut given_up => return Ok(None),
         };
-        // The withdrawal of this acquire must not be put off for its sake.
-        let given_up = async {
-            given_up.await;
-            drop(in_flight.take());
-        };
         let terms = AcquireTerms { schedule: self.terms.schedule.settled()?, ..self.terms.clone() };
-        let reply = self.client.acquire_or_withdraw(&request, &terms, Unseen::IsReleased, given_up).await?;
+        let reply = self.client.acquire_or_withdraw(&request, &terms, Taker::Guard, given_up).await?;
         let Some(reply) = reply else { return Ok(None) };
         let granted = reply.granted(&request).inspect_err(|refused| {
             if let Some(Ok(refusal)) =
@@ -334,7 +334,7 @@ impl Lock {
         let body = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
         let body = body.flatten().inspect(|body| pass_on(&request.name, &body.warnings));
         let period = body.and_then(|body| parse_time(body.period.as_deref()));
-        Ok(Some(Guard::of_grant(acquire, granted, &terms, period)))
+        Ok(Some(Guard::of_grant(acquire, granted, (&request, &terms), period)))
     }
 
     /// A client warns only once, because a task that hands its guards to other tasks does nothing wrong.

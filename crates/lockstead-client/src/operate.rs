@@ -57,7 +57,7 @@ impl Client {
         let outcome = match decided.response.status {
             StatusCode::OK => BreakOutcome::Broken(read(&decided)?),
             // A try before may have ended it. One that leaves a cooldown is answered as before.
-            StatusCode::CONFLICT if request.holder_is_dead && (decided.left_copy || tries.outcome_was_unknown()) => {
+            StatusCode::CONFLICT if request.holder_is_dead && tries.outcome_was_unknown() => {
                 not_holder(&decided, BreakOutcome::Over)?
             }
             StatusCode::CONFLICT => not_holder(&decided, BreakOutcome::NotHolder)?,

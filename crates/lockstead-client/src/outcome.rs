@@ -45,7 +45,8 @@ pub struct Granted {
     pub answer: AcquireAnswer,
     /// How long to count on it.
     pub lease: Lease,
-    /// The id under which a repeated acquire gets the same grant. A secret.
+    /// The id under which a repeated acquire gets the same grant. A secret. To rely on that, give an
+    /// [`crate::Acquire::request_id`]: if the client has had to cancel an id of its own, this is an unused one.
     pub request_id: String,
 }
 

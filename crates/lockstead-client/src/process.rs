@@ -6,6 +6,7 @@
 //! 1. A token is not released while another guard holds it, or while an acquire that may bring it is in flight.
 //! 2. No acquire with a request id begins while a guard's release for that id is in flight.
 //! 3. A release by the bare token is never put off. Every guard of that token is lost, also one whose grant crosses it.
+//! 4. A guard whose lease is over starts no release: another program with its request id may have the token by then.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -204,14 +205,13 @@ impl Repeatable {
         until(|registry| (!registry.is_releasing(self)).then_some(())).await;
     }
 
-    /// Waits for the client's withdrawals and for the releases in flight, and counts an acquire for a guard.
-    pub(crate) async fn begin_acquire(&self, client: &Client) -> Counted {
-        client.shared.withdrawals.until_over(&self.names[0]).await;
+    /// Waits for the releases in flight, and counts an acquire for a guard.
+    pub(crate) async fn begin_acquire(&self) -> Counted {
         until(|registry| (!registry.is_releasing(self)).then(|| registry.count(self, |calls| &mut calls.acquires)))
             .await
     }
 
-    /// Counts a guard, or a release that may be put off.
+    /// Counts a guard, and later its release if that is put off.
     pub(crate) fn begin_use(&self) -> Counted {
         registry().count(self, |calls| &mut calls.users)
     }
@@ -220,21 +220,25 @@ impl Repeatable {
 impl Counted {
     /// Gives the caller the right to release a token of this request for the lock `name`, until the result is dropped.
     /// Without that right the token is another guard's, or is released in the background once the acquires in flight have
-    /// not brought it.
-    pub(crate) fn claim_release(self, client: &Client, name: &str, token: &Secret) -> Option<Counted> {
+    /// not brought it, unless the guard's `lease` is over by then.
+    pub(crate) fn claim_release(self, client: &Client, name: &str, token: &Secret, lease: Lease) -> Option<Counted> {
         let release = registry().release(&self.request, name, token);
         match release {
             Release::Now(releasing) => return Some(releasing),
             Release::NotAtAll => {}
-            Release::Later => drop(tokio::spawn(self.release_later(client.clone(), name.to_owned(), token.clone()))),
+            Release::Later => {
+                drop(tokio::spawn(self.release_later(client.clone(), name.to_owned(), token.clone(), lease)));
+            }
         }
         None
     }
 
-    async fn release_later(self, client: Client, name: String, token: Secret) {
+    async fn release_later(self, client: Client, name: String, token: Secret, lease: Lease) {
         let is_decided = |release: &Release| !matches!(release, Release::Later);
         let release = until(|registry| Some(registry.release(&self.request, &name, &token)).filter(is_decided)).await;
-        if let Release::Now(_releasing) = release {
+        if let Release::Now(_releasing) = release
+            && !lease.valid_for().is_zero()
+        {
             client.release_unused(&name, token).await;
         }
     }

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use lockstead_api::{AcquireBody, Secret};
 
-/// The longest wait of one request: proxies cut connections that are silent for a minute.
-const WAIT_MAX: Duration = Duration::from_secs(50);
+/// The longest wait of one request. Only its answer shows that its connection is still alive.
+pub(crate) const POLL_MAX: Duration = Duration::from_secs(5);
+/// The same for a cluster that keeps no place after a poll. Proxies cut connections that are silent for a minute.
+pub(crate) const OLDER_WAIT_MAX: Duration = Duration::from_secs(50);
 
 /// How long to wait for a lock that is held.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -14,7 +16,7 @@ pub enum Wait {
     /// Not at all.
     #[default]
     No,
-    /// This long. Longer than 50 s becomes several requests, which keep their place.
+    /// This long. Longer than 5 s becomes several requests, which keep their place.
     UpTo(Duration),
     /// Until it is there, over any trouble.
     Forever,
@@ -38,7 +40,8 @@ pub struct Acquire {
     /// "Renew if mine, take if free, refuse otherwise". Never filled in by the client: two programs with one default
     /// would both hold the lock.
     pub owner: Option<String>,
-    /// The id under which a repeated acquire gets the same grant, 16 to 128 bytes, a secret; made up if `None`.
+    /// The id under which a repeated acquire gets the same grant, 16 to 128 bytes, a secret; made up if `None`. The
+    /// client never cancels an id that is given here, so a grant that nobody has seen stays until its TTL is over.
     pub request_id: Option<String>,
     /// How long the lock stays taken after it has expired or was broken, in whole milliseconds, up to a minute.
     pub delay: Duration,
@@ -81,13 +84,13 @@ pub enum Freshness {
 
 impl Wait {
     /// What is left after `waited`, and what of it one request may ask for.
-    pub(crate) fn next(self, waited: Duration) -> NextWait {
+    pub(crate) fn next(self, waited: Duration, wait_max: Duration) -> NextWait {
         let left = match self {
             Self::No => Duration::ZERO,
             Self::UpTo(length) => length.saturating_sub(waited),
             Self::Forever => Duration::MAX,
         };
-        NextWait { ask: left.min(WAIT_MAX), more: left > WAIT_MAX }
+        NextWait { ask: left.min(wait_max), more: left > wait_max }
     }
 
     /// The whole length; `None` for ever.
@@ -143,7 +146,7 @@ mod tests {
 
     fn check(wait: Wait, waited_s: u64, ask_s: u64, more: bool) {
         let expected = NextWait { ask: Duration::from_secs(ask_s), more };
-        assert_eq!(wait.next(Duration::from_secs(waited_s)), expected);
+        assert_eq!(wait.next(Duration::from_secs(waited_s), OLDER_WAIT_MAX), expected);
     }
 
     #[test]

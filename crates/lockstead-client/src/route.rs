@@ -15,6 +15,8 @@ use crate::endpoint::Endpoint;
 const AVOID: Duration = Duration::from_secs(5);
 /// How long a node gets no batches after one has failed: it may be older, or behind a proxy that breaks them.
 const WITHOUT_BATCHES: Duration = Duration::from_secs(10);
+/// How long a cluster that has refused a poll counts as older. It may be upgraded.
+const WITHOUT_POLLS: Duration = Duration::from_mins(1);
 /// How long the check of a hint may take, and how often it is repeated while it fails.
 pub(crate) const HINT_CHECK: Duration = Duration::from_secs(5);
 /// A client warns of trouble with its nodes at most this often, however many calls meet it.
@@ -50,6 +52,7 @@ struct State {
     /// What went wrong last, unless a node has answered since.
     last_failure: Option<String>,
     warned_at: Option<Instant>,
+    poll_refused_at: Option<Instant>,
 }
 
 /// A leader's address that is none of the given endpoints.
@@ -209,6 +212,15 @@ impl Router {
     pub(crate) fn takes_renewal_batches(&self, endpoint: &Endpoint) -> bool {
         let health = self.state().health(endpoint);
         health.batch_failed_at.max(health.renewal_batch_lost_at).is_none_or(|at| at.elapsed() >= WITHOUT_BATCHES)
+    }
+
+    /// Records that the cluster has refused an acquire with `continued`.
+    pub(crate) fn poll_refused(&self) {
+        self.state().poll_refused_at = Some(Instant::now());
+    }
+
+    pub(crate) fn takes_polls(&self) -> bool {
+        self.state().poll_refused_at.is_none_or(|at| at.elapsed() >= WITHOUT_POLLS)
     }
 
     /// Takes in that a node has decided a call.

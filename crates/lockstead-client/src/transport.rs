@@ -18,9 +18,9 @@ use crate::verdict::failure_in;
 /// The time until the first liveness probe of a node that has a waiting request, and the time between probes.
 const PROBE_FIRST: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-/// The bounds of the timeout of a probe.
-const PROBE_TIME_MIN: Duration = Duration::from_secs(1);
-const PROBE_TIME_MAX: Duration = Duration::from_secs(6);
+/// The bounds of [`Transport::patience`].
+const PATIENCE_MIN: Duration = Duration::from_secs(1);
+const PATIENCE_MAX: Duration = Duration::from_secs(6);
 
 /// The reason for [`SendError::Closed`] once a node has answered, when the address is probably right.
 pub(crate) const CLOSED: &str = "it closed the connection without a response";
@@ -107,15 +107,20 @@ impl Transport<'_> {
         }
     }
 
-    /// Probes a node that has a waiting request, and returns once the node stops answering. Without probes, a dead node
-    /// would look like a long wait. Each wait that was `abandoned` before doubles the timeout of a probe, because the
-    /// link may only be slow.
+    /// How late the answer to a poll or a probe may be. Each wait that was `abandoned` before doubles this, because the link
+    /// may only be slow.
+    pub(crate) fn patience(self, endpoint: &Endpoint, abandoned: u32) -> Duration {
+        let usual = PATIENCE_MIN.max(self.router.round_trip(endpoint) * 3);
+        usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(PATIENCE_MAX)
+    }
+
+    /// Probes a node of an older cluster that has a long wait, and returns once the node stops answering. Without probes, a
+    /// dead node would look like that wait.
     pub(crate) async fn until_silent(self, endpoint: &Endpoint, abandoned: u32) -> String {
         sleep(PROBE_FIRST).await;
         loop {
-            let usual = PROBE_TIME_MIN.max(self.router.round_trip(endpoint) * 3);
-            let time_max = usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(PROBE_TIME_MAX);
-            let answer = self.is_alive(endpoint, &Sending::new(Connection::Pooled, time_max)).await;
+            let sending = Sending::new(Connection::Pooled, self.patience(endpoint, abandoned));
+            let answer = self.is_alive(endpoint, &sending).await;
             let why = match answer {
                 Err(SendError::NotSent(why) | SendError::NoAnswer(why)) => why,
                 Err(SendError::Closed) => self.why_closed(),

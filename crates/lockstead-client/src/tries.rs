@@ -27,6 +27,7 @@ use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::exchange::{ANSWER_GRACE, Connection, Response, Sending};
 use crate::failures::{Failure, Failures};
+use crate::request::POLL_MAX;
 use crate::transport::{Plan, Transport};
 
 /// After this time without an answer another node is asked. Longer than a change of leader takes.
@@ -79,6 +80,9 @@ pub(crate) struct Tries<'a> {
     /// The overloaded nodes, and until when each is left alone.
     left_alone: Vec<(Endpoint, Instant)>,
     failures: Failures,
+    open: Vec<Open<'a>>,
+    /// A try was closed because its call had an answer or was given up. It may have taken effect too.
+    has_left_copy: bool,
 }
 
 /// When tries begin and end while nobody answers.
@@ -152,6 +156,8 @@ impl<'a> Tries<'a> {
             backoff: Backoff::new(),
             left_alone: Vec::new(),
             failures: Failures::default(),
+            open: Vec::new(),
+            has_left_copy: false,
         }
     }
 
@@ -168,6 +174,13 @@ impl<'a> Tries<'a> {
             answer_grace: age,
         };
         Self { pace, ..Self::new(transport, Copies::Insist, Some(Duration::ZERO), time_max) }
+    }
+
+    /// The same tries, but the second one begins after this `silence` at the latest.
+    pub(crate) fn with_silence(mut self, silence: Duration) -> Self {
+        self.pace.silence = self.pace.silence.min(silence);
+        self.pace.repeat_after = self.pace.silence;
+        self
     }
 
     /// How long the call has lasted, in whole milliseconds: what is left of a wait is then whole, too.
@@ -190,31 +203,38 @@ impl<'a> Tries<'a> {
         self.is_in_time(Instant::now())
     }
 
-    /// Whether an earlier try may have taken effect.
+    /// Whether a try that has ended without a definite answer may have taken effect.
     pub(crate) fn outcome_was_unknown(&self) -> bool {
-        self.failures.may_have_taken_effect()
+        self.has_left_copy || self.failures.may_have_taken_effect()
+    }
+
+    /// Closes the open tries, and returns whether one of them may take effect.
+    pub(crate) fn close(&mut self) -> bool {
+        let left_copy = self.open.drain(..).map(Open::close).fold(false, |any, left| any | left);
+        self.has_left_copy |= left_copy;
+        left_copy
     }
 
     /// Tries until a node decides; what other nodes still have of the request is then closed. `plan` makes the request
-    /// from the time already spent.
+    /// from the time already spent. If this fails or is dropped, tries stay open until [`Tries::close`] or the drop of `self`.
     pub(crate) async fn until_decided(&mut self, plan: impl Fn(Duration) -> Plan) -> Result<Decided, CallError> {
-        let mut open = Vec::<Open<'a>>::new();
         // `None` before the first try, which begins whatever the time.
         let mut paused_until = None;
         // Repeats have a pause of their own: a node that fails again and again must not put them off.
         let mut repeats_paused_until = self.started;
         loop {
-            let next = self.next(&open, paused_until, repeats_paused_until);
-            if next.is_none() && open.is_empty() {
+            let next = self.next(paused_until, repeats_paused_until);
+            if next.is_none() && self.open.is_empty() {
                 return Err(self.error());
             }
             tokio::select! {
                 biased;
-                (answered, answer) = first_answer(&mut open) => match answer {
-                    Ok(Answer::Decides(response)) => return Ok(self.decided(response, answered, open)),
+                (answered, answer) = first_answer(&mut self.open) => match answer {
+                    Ok(Answer::Decides(response)) => return Ok(self.decided(response, answered)),
                     Ok(Answer::Greeted { is_node }) => {
                         let stage = if is_node { Stage::Request } else { Stage::RequestToNonNode };
-                        open = vec![self.request(answered.endpoint, Connection::Pooled, stage, plan(self.elapsed()))];
+                        self.open.clear();
+                        self.request(answered.endpoint, Connection::Pooled, stage, plan(self.elapsed()));
                     }
                     Err(failure) => {
                         self.note(&answered, failure)?;
@@ -227,29 +247,31 @@ impl<'a> Tries<'a> {
                 },
                 Some(next) = due(next) => {
                     paused_until.get_or_insert_with(Instant::now);
-                    self.begin(next, &mut open, &plan);
+                    self.begin(next, &plan);
                 }
             }
         }
     }
 
     /// Whichever is due first: a try at a node that has none, or a repeat.
-    fn next(&self, open: &[Open<'_>], paused_until: Option<Instant>, repeats_paused_until: Instant) -> Option<Next> {
+    fn next(&self, paused_until: Option<Instant>, repeats_paused_until: Instant) -> Option<Next> {
+        let open = &self.open;
         if self.has_one_copy() && open.iter().any(|open| open.stage != Stage::Greeting) {
             return None;
         }
-        let endpoint = self.pick(open).or_else(|| self.first_to_recover(open));
+        let endpoint = self.pick().or_else(|| self.first_to_recover());
         let Some(paused_until) = paused_until else {
             return Some(self.next_at(endpoint?, Connection::Pooled, Instant::now()));
         };
         let youngest = open.iter().rfind(|open| !open.is_repeat());
         let at = youngest.map_or(paused_until, |youngest| paused_until.max(youngest.asked + self.pace.silence));
         let first = endpoint.map(|endpoint| self.next_at(endpoint, Connection::Pooled, at));
-        let next = first.into_iter().chain(self.next_repeat(open, repeats_paused_until)).min_by_key(|next| next.at);
+        let next = first.into_iter().chain(self.next_repeat(repeats_paused_until)).min_by_key(|next| next.at);
         next.filter(|next| self.is_in_time(next.at.max(Instant::now())))
     }
 
-    fn next_repeat(&self, open: &[Open<'_>], paused_until: Instant) -> Option<Next> {
+    fn next_repeat(&self, paused_until: Instant) -> Option<Next> {
+        let open = &self.open;
         let mut at = paused_until.max(open.last()?.asked + self.pace.repeat_after);
         let mut repeats = open.iter().filter(|open| open.is_repeat());
         if repeats.clone().count() >= self.pace.repeats_max {
@@ -268,15 +290,19 @@ impl<'a> Tries<'a> {
     }
 
     /// The best node that has no open try, and is not left alone.
-    fn pick(&self, open: &[Open<'_>]) -> Option<Endpoint> {
-        self.transport.router.pick(|endpoint| is_free(endpoint, open) && self.left_alone_until(endpoint).is_none())
+    fn pick(&self) -> Option<Endpoint> {
+        self.transport.router.pick(|endpoint| self.is_free(endpoint) && self.left_alone_until(endpoint).is_none())
     }
 
     /// Of the nodes that are left alone and have no open try, the one that may be asked first.
-    fn first_to_recover(&self, open: &[Open<'_>]) -> Option<Endpoint> {
+    fn first_to_recover(&self) -> Option<Endpoint> {
         let free =
-            self.left_alone.iter().filter(|(node, _)| is_free(node, open) && self.transport.router.is_given(node));
+            self.left_alone.iter().filter(|(node, _)| self.is_free(node) && self.transport.router.is_given(node));
         free.min_by_key(|(_, until)| until).map(|(endpoint, _)| endpoint.clone())
+    }
+
+    fn is_free(&self, endpoint: &Endpoint) -> bool {
+        self.open.iter().all(|open| open.endpoint != *endpoint)
     }
 
     fn left_alone_until(&self, endpoint: &Endpoint) -> Option<Instant> {
@@ -284,17 +310,17 @@ impl<'a> Tries<'a> {
         until.filter(|until| *until > Instant::now())
     }
 
-    fn begin(&mut self, mut next: Next, open: &mut Vec<Open<'a>>, plan: impl Fn(Duration) -> Plan) {
-        self.note_silence(open);
+    fn begin(&mut self, mut next: Next, plan: impl Fn(Duration) -> Plan) {
+        self.note_silence();
         self.transport.check_hint();
         // Other calls may have learnt more since this try was planned.
-        if let Some(endpoint) = self.pick(open)
+        if let Some(endpoint) = self.pick()
             && (next.connection == Connection::Pooled || !self.failures.has_tried(&endpoint))
         {
             (next.endpoint, next.connection) = (endpoint, Connection::Pooled);
         }
         if next.connection == Connection::New {
-            self.make_room(open);
+            self.make_room();
         } else {
             self.failures.warn_if_lasting(self.transport.router);
         }
@@ -305,21 +331,21 @@ impl<'a> Tries<'a> {
             Copies::Once => true,
         };
         if greets {
-            open.push(self.greeting(next.endpoint, next.connection));
+            self.open.push(self.greeting(next.endpoint, next.connection));
             return;
         }
         if self.has_one_copy() {
-            open.clear();
+            self.open.clear();
         }
-        open.push(self.request(next.endpoint, next.connection, Stage::Request, plan(self.elapsed())));
+        self.request(next.endpoint, next.connection, Stage::Request, plan(self.elapsed()));
     }
 
     /// Prepares for a repeat.
-    fn make_room(&mut self, open: &mut Vec<Open<'_>>) {
+    fn make_room(&mut self) {
         self.pace.repeat_after = (self.pace.repeat_after * 2).min(self.pace.repeat_after_max);
-        if open.iter().filter(|open| open.is_repeat()).count() >= self.pace.repeats_max
-            && let Some(oldest) = open.iter().position(Open::is_repeat)
-            && open.remove(oldest).may_take_effect()
+        if self.open.iter().filter(|open| open.is_repeat()).count() >= self.pace.repeats_max
+            && let Some(oldest) = self.open.iter().position(Open::is_repeat)
+            && self.open.remove(oldest).close()
         {
             self.failures.note_closed_copy();
         }
@@ -332,14 +358,22 @@ impl<'a> Tries<'a> {
         Open { endpoint, asked: Instant::now(), stage: Stage::Greeting, sending, is_reported: false, answer }
     }
 
-    fn request(&mut self, endpoint: Endpoint, connection: Connection, stage: Stage, mut plan: Plan) -> Open<'a> {
+    fn request(&mut self, endpoint: Endpoint, connection: Connection, stage: Stage, mut plan: Plan) {
         // Only the first try of a renewal may go in a batch, so whatever goes wrong with batches costs it one try at most.
         if std::mem::replace(&mut self.has_asked, true) {
             plan.kind.take_if(|kind| kind.is_renewal());
         }
-        let sending = Arc::new(Sending::new(connection, self.time_for(plan.wait)));
+        // A wait that has run out while its tries failed goes on as a request without one.
+        if self.copies == Copies::One && plan.wait.is_zero() {
+            self.copies = Copies::Many;
+        }
+        let (waits, abandoned) = (self.copies == Copies::One, self.abandoned);
+        let (mut time_max, is_watched) = (self.time_for(plan.wait), waits && plan.wait > POLL_MAX);
+        if waits && !is_watched {
+            time_max = time_max.min(plan.wait + self.transport.patience(&endpoint, abandoned));
+        }
+        let sending = Arc::new(Sending::new(connection, time_max));
         let (transport, to, how) = (self.transport, endpoint.clone(), Arc::clone(&sending));
-        let (is_watched, abandoned) = (self.copies == Copies::One, self.abandoned);
         let answer = Box::pin(async move {
             // Boxed, so that only calls that wait pay for its size.
             let silent = async { Box::pin(transport.until_silent(&to, abandoned)).await };
@@ -351,7 +385,7 @@ impl<'a> Tries<'a> {
                 }
             }
         });
-        Open { endpoint, asked: Instant::now(), stage, sending, is_reported: false, answer }
+        self.open.push(Open { endpoint, asked: Instant::now(), stage, sending, is_reported: false, answer });
     }
 
     /// How long a request that waits for `wait` at the node may take.
@@ -366,21 +400,23 @@ impl<'a> Tries<'a> {
         }
     }
 
-    fn decided(&mut self, response: Response, answered: Open<'_>, open: Vec<Open<'_>>) -> Decided {
+    fn decided(&mut self, response: Response, answered: Open<'_>) -> Decided {
         self.transport.router.served(&answered.endpoint);
         self.backoff = Backoff::new();
         self.failures.reset();
-        let left_copy = open.iter().any(Open::may_take_effect);
+        // A try that has not connected yet must not be polled: that would send it.
+        let sent = self.open.iter_mut().filter(|open| open.may_take_effect());
+        let others = sent.filter_map(|open| match (&mut open.answer).now_or_never() {
+            Some(Ok(Answer::Decides(response))) => Some(response),
+            _ => None,
+        });
+        let (others, left_copy) = (others.collect(), self.close());
         if left_copy {
             // If the call asks again, an answer that is just as slow must leave no copy.
             self.pace.silence = self.pace.silence.max(answered.asked.elapsed() * 2);
             self.pace.repeat_after = self.pace.repeat_after.max(self.pace.silence);
         }
-        // A try that has not connected yet must not be polled: that would send it.
-        let arrived = open.into_iter().filter(Open::may_take_effect).filter_map(|open| open.answer.now_or_never());
-        let others =
-            arrived.filter_map(|answer| if let Ok(Answer::Decides(response)) = answer { Some(response) } else { None });
-        Decided { response, endpoint: answered.endpoint, left_copy, others: others.collect() }
+        Decided { response, endpoint: answered.endpoint, left_copy, others }
     }
 
     /// Takes in a try that settles nothing; an error if no other one can.
@@ -398,6 +434,9 @@ impl<'a> Tries<'a> {
         };
         if asked.elapsed() >= SILENCE && matches!(failure, Failure::Unknown(_) | Failure::NotSent(_)) {
             self.abandoned = self.abandoned.saturating_add(1);
+            if self.copies == Copies::One {
+                self.transport.exchange.forget_idle_connections(*asked);
+            }
         }
         if let Failure::Overloaded(_, pause) = failure {
             self.left_alone.retain(|(node, _)| node != endpoint);
@@ -414,8 +453,8 @@ impl<'a> Tries<'a> {
         if is_hopeless { Err(self.error()) } else { Ok(()) }
     }
 
-    fn note_silence(&mut self, open: &mut [Open<'_>]) {
-        for open in open.iter_mut().filter(|open| !open.is_repeat()) {
+    fn note_silence(&mut self) {
+        for open in self.open.iter_mut().filter(|open| !open.is_repeat()) {
             if !std::mem::replace(&mut open.is_reported, true) {
                 self.transport.router.failed(&open.endpoint);
             }
@@ -444,10 +483,12 @@ impl Open<'_> {
     fn may_take_effect(&self) -> bool {
         self.stage != Stage::Greeting && self.sending.has_connected()
     }
-}
 
-fn is_free(endpoint: &Endpoint, open: &[Open<'_>]) -> bool {
-    open.iter().all(|open| open.endpoint != *endpoint)
+    /// Returns whether the try may take effect. That is certain only once it is dropped: a batch could still take it.
+    fn close(self) -> bool {
+        drop(self.answer);
+        self.stage != Stage::Greeting && self.sending.has_connected()
+    }
 }
 
 /// Waits for the first try that ends, and takes it out.

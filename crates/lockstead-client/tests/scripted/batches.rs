@@ -148,10 +148,11 @@ async fn a_batch_is_closed_when_its_last_caller_leaves() {
 }
 
 #[tokio::test]
-async fn the_grant_of_a_caller_that_has_left_is_released_even_if_it_comes_after_the_withdrawal() {
+async fn the_grant_of_a_caller_that_has_left_is_released_even_if_it_comes_after_the_search() {
     let answer = Arc::new(Notify::new());
     let late = Step::SayWhen(Arc::clone(&answer), answers(&[(200, GRANT), (409, HELD)]));
     let node = FakeNode::start(vec![late, say(409, HELD), say(200, RELEASED)]).await;
+    node.make_older();
     let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
     let calls = async {
         let (mut leaving, mut staying) = (Box::pin(client.acquire(&request)), Box::pin(client.acquire(&request)));
@@ -173,6 +174,7 @@ async fn of_the_grants_that_a_slow_batch_brings_only_those_are_released_that_no_
     let answer = Arc::new(Notify::new());
     let late = Step::SayWhen(Arc::clone(&answer), answers(&[(200, GRANT), (200, &other), (409, HELD)]));
     let node = FakeNode::start(vec![late, say(200, GRANT), say(200, GRANT), say(200, RELEASED)]).await;
+    node.make_older();
     let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
     let calls = async {
         let [mut same, mut second, mut staying] = [(); 3].map(|()| Box::pin(client.acquire(&request)));

@@ -37,6 +37,7 @@ pub(crate) enum Step {
 type Script = Box<dyn FnMut(&Asked) -> Option<Step> + Send>;
 
 const WHO: &str = "/livez";
+const CANCEL: &str = "/v1/locks/cancel";
 
 pub(crate) struct FakeNode {
     pub(crate) endpoint: Endpoint,
@@ -52,6 +53,8 @@ struct State {
     is_resumed: watch::Sender<bool>,
     asked: Mutex<Vec<Asked>>,
     is_frozen: AtomicBool,
+    /// It refuses cancels.
+    is_older: AtomicBool,
     /// Requests to this path get no answer.
     silent_path: Mutex<&'static str>,
     hanging: AtomicUsize,
@@ -65,6 +68,8 @@ pub(crate) struct Asked {
     /// The cluster that the request is meant for.
     pub(crate) cluster: Option<String>,
     pub(crate) body: Value,
+    /// The client's port.
+    pub(crate) connection: u16,
 }
 
 pub(crate) fn say(status: u16, body: &str) -> Step {
@@ -121,6 +126,11 @@ impl FakeNode {
         self.state.hanging.load(Ordering::Relaxed)
     }
 
+    /// From now on it refuses cancels.
+    pub(crate) fn make_older(&self) {
+        self.state.is_older.store(true, Ordering::Relaxed);
+    }
+
     /// From now on each answer takes this long.
     pub(crate) fn slow_down(&self, delay: Duration) {
         *self.state.delay.lock().unwrap() = delay;
@@ -144,6 +154,7 @@ impl FakeNode {
             is_resumed: watch::Sender::new(false),
             asked: Mutex::default(),
             is_frozen: AtomicBool::new(false),
+            is_older: AtomicBool::new(false),
             silent_path: Mutex::default(),
             hanging: AtomicUsize::new(0),
             given_up: Semaphore::new(0),
@@ -152,10 +163,16 @@ impl FakeNode {
         Self { endpoint, state }
     }
 
-    /// What it was asked, in order, but for the question to which cluster it belongs.
+    /// What it was asked, in order, but for cancels and the question to which cluster it belongs. Its script sees neither.
     pub(crate) fn asked(&self) -> Vec<Asked> {
         let asked = self.state.asked.lock().unwrap();
-        asked.iter().filter(|asked| asked.target != WHO).cloned().collect()
+        asked.iter().filter(|asked| ![WHO, CANCEL].contains(&&*asked.target)).cloned().collect()
+    }
+
+    /// The bodies of the cancels that came alone.
+    pub(crate) fn cancels(&self) -> Vec<Value> {
+        let asked = self.state.asked.lock().unwrap();
+        asked.iter().filter(|asked| asked.target == CANCEL).map(|asked| asked.body.clone()).collect()
     }
 
     /// How often it was asked to which cluster it belongs.
@@ -191,13 +208,16 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
         tokio::spawn(async move {
             let mut stream = BufReader::new(stream);
             while let Some(request) = read_request(&mut stream).await {
-                let is_who = request.target == WHO;
                 let is_silent = request.target == *state.silent_path.lock().unwrap();
                 state.asked.lock().unwrap().push(request.clone());
                 if is_silent || state.is_frozen.load(Ordering::Relaxed) {
                     return state.keep_silent(&mut stream).await;
                 }
-                let step = if is_who { Some(say(200, "{}")) } else { state.script.lock().unwrap()(&request) };
+                let step = match request.target.as_str() {
+                    CANCEL if state.is_older.load(Ordering::Relaxed) => Some(error(404, "not_found")),
+                    WHO | CANCEL => Some(say(200, "{}")),
+                    _ => state.script.lock().unwrap()(&request),
+                };
                 let delay = *state.delay.lock().unwrap();
                 if !delay.is_zero() {
                     tokio::time::sleep(delay).await;
@@ -267,7 +287,8 @@ async fn read_request(stream: &mut BufReader<TcpStream>) -> Option<Asked> {
     stream.read_exact(&mut body).await.ok()?;
     let target = lines[0].split(' ').nth(1).unwrap().to_owned();
     let cluster = lines.iter().find_map(|line| line.strip_prefix("lockstead-cluster: ")).map(str::to_owned);
-    Some(Asked { target, cluster, body: serde_json::from_slice(&body).unwrap_or(Value::Null) })
+    let connection = stream.get_ref().peer_addr().ok()?.port();
+    Some(Asked { target, cluster, body: serde_json::from_slice(&body).unwrap_or(Value::Null), connection })
 }
 
 async fn answer_with(stream: &mut BufReader<TcpStream>, status: u16, body: &str, headers: &str) {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use lockstead_client::{AcquireError, Client, LostReason, ReleaseError, RunError, blocking};
+use serde_json::json;
 
 use crate::fake::{FakeNode, Step, error, say, until};
 use crate::{HELD, client};
@@ -36,7 +37,7 @@ async fn a_guard_renews_until_it_is_released_and_never_after() {
     assert_eq!(calls(&node), ["acquire", "renew", "renew", "release"]);
     let asked = node.asked();
     assert_eq!(asked[1].body["token"], "000102030405060708090a0b0c0d0e0f");
-    assert!(asked[1].body.get("ttl_ms").is_none(), "the hold keeps its TTL");
+    assert_eq!(asked[1].body["ttl_ms"], 4_000);
 }
 
 #[tokio::test]
@@ -147,9 +148,10 @@ async fn drop_when_sent<T>(node: &FakeNode, call: impl Future<Output = T>) {
 }
 
 #[tokio::test]
-async fn a_dropped_acquire_without_an_owner_releases_what_it_got() {
+async fn a_dropped_acquire_without_an_owner_releases_what_it_got_from_an_older_cluster() {
     for kind in ["acquire", "acquire_unless", "try_acquire"] {
         let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED)]).await;
+        node.make_older();
         let lock = client(&[&node.endpoint]).lock("l");
         match kind {
             "acquire" => drop_when_sent(&node, lock.acquire()).await,
@@ -165,8 +167,10 @@ async fn a_dropped_acquire_without_an_owner_releases_what_it_got() {
 #[tokio::test]
 async fn a_dropped_acquire_never_releases_the_lock_of_the_next_call() {
     let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED), say(200, GRANT)]).await;
+    node.make_older();
     let lock = client(&[&node.endpoint]).lock("l");
     drop_when_sent(&node, lock.acquire_as("me")).await;
+    until(|| !node.cancels().is_empty()).await;
     lock.acquire_as("me").await.unwrap();
     assert_eq!(calls(&node), ["acquire"; 2], "another program of this owner may have the grant");
 
@@ -174,7 +178,35 @@ async fn a_dropped_acquire_never_releases_the_lock_of_the_next_call() {
     let lock = client(&[&node.endpoint]).lock("l").request_id("0123456789abcdef");
     drop_when_sent(&node, lock.acquire()).await;
     let _guard = lock.acquire().await.unwrap();
-    assert_eq!(calls(&node), ["acquire", "acquire", "release", "acquire"]);
+    assert_eq!((calls(&node).len(), node.cancels().len()), (2, 0), "another program may share this request id");
+}
+
+#[tokio::test]
+async fn a_grant_that_comes_too_late_is_cancelled_unless_the_caller_gets_its_token() {
+    let late = GRANT.replace(r#""expires_in_ms":4000"#, r#""expires_in_ms":1"#);
+    let node = FakeNode::start(vec![say(200, &late), say(200, &late)]).await;
+    let lock = client(&[&node.endpoint]).lock("l");
+    assert!(lock.try_acquire().await.unwrap().valid_for().is_zero());
+    let guard = lock.acquire().await.unwrap();
+    until(|| !node.cancels().is_empty()).await;
+    assert!(!guard.is_held());
+    assert_eq!(node.cancels()[0], json!({"name": "l", "request_id": node.asked()[1].body["request_id"]}));
+}
+
+#[tokio::test]
+async fn an_acquire_that_is_dropped_while_it_cancels_its_other_copies_cancels_its_grant_too() {
+    let node = FakeNode::start(vec![Step::HangUp, say(200, crate::GRANT)]).await;
+    node.hang_at("/v1/locks/cancel");
+    let lock = client(&[&node.endpoint]).lock("l");
+    let mut acquire = Box::pin(lock.try_acquire());
+    tokio::select! {
+        biased;
+        () = until(|| !node.cancels().is_empty()) => drop(acquire),
+        // On a busy machine the call may have stopped waiting.
+        _ = &mut acquire => return,
+    }
+    assert_eq!(node.cancels()[0]["except_fence"], 7);
+    until(|| node.cancels().iter().any(|cancel| cancel.get("except_fence").is_none())).await;
 }
 
 #[tokio::test]
@@ -184,7 +216,7 @@ async fn many_guards_do_not_renew_all_at_once() {
     let due = GRANT.replace(r#""ttl_ms":4000"#, r#""ttl_ms":600000"#).replace("4000", "66000");
     let node = FakeNode::start((0..GUARDS).map(|_| say(200, &due)).collect()).await;
     node.hang_at("/v1/locks/renew");
-    let (lock, mut guards) = (client(&[&node.endpoint]).lock("l"), Vec::new());
+    let (lock, mut guards) = (client(&[&node.endpoint]).lock("l").ttl(Duration::from_mins(10)), Vec::new());
     for _ in 0..GUARDS {
         guards.push(lock.acquire().await.unwrap());
     }

@@ -42,7 +42,7 @@ fn promotion(wait_ms: u64) -> MemberRequest {
 #[tokio::test]
 async fn a_lost_answer_is_asked_for_again_with_the_same_request_id_and_the_time_waited() {
     let node = FakeNode::start(vec![Step::HangUp, error(503, "outcome_unknown"), say(200, GRANT)]).await;
-    let wait = Wait::UpTo(Duration::from_secs(20));
+    let wait = Wait::UpTo(Duration::from_secs(5));
     let reply = client(&[&node.endpoint]).acquire(&acquire(wait)).await.unwrap();
     let AcquireOutcome::Granted(granted) = reply.outcome else { panic!("{reply:?}") };
     assert_eq!(granted.answer.fence.0, 7);
@@ -54,10 +54,10 @@ async fn a_lost_answer_is_asked_for_again_with_the_same_request_id_and_the_time_
         let queued_ms = asked_then.body["queued_ms"].as_u64().unwrap_or(0);
         assert!(at == 0 || queued_ms >= 10);
         let whole_ms = queued_ms + asked_then.body["wait_ms"].as_u64().unwrap();
-        assert!((19_999..=20_000).contains(&whole_ms), "{whole_ms}");
+        assert!((4_999..=5_000).contains(&whole_ms), "{whole_ms}");
     }
     assert_eq!(granted.request_id.len(), 32);
-    assert_eq!(asked[0].body["request_id"], *granted.request_id);
+    assert_ne!(asked[0].body["request_id"], *granted.request_id, "that one is cancelled");
 }
 
 #[tokio::test]
@@ -86,11 +86,11 @@ async fn held_and_limits_are_outcomes() {
 }
 
 #[tokio::test]
-async fn a_wait_longer_than_fifty_seconds_goes_on_after_held() {
+async fn a_wait_longer_than_a_poll_goes_on_after_held() {
     let node = FakeNode::start(vec![say(409, HELD), say(200, GRANT)]).await;
     client(&[&node.endpoint]).acquire(&acquire(Wait::Forever)).await.unwrap();
     let asked = node.asked();
-    assert_eq!(asked[0].body["wait_ms"], 50_000);
+    assert_eq!(asked[0].body["wait_ms"], 5_000);
     assert_eq!(asked[0].body["request_id"], asked[1].body["request_id"]);
 }
 
@@ -178,7 +178,7 @@ async fn what_cannot_be_found_out_says_why() {
     let silent = FakeNode::start(vec![Step::Hang]).await;
     let unknown = client_with(&[&silent.endpoint], short).acquire(&acquire(Wait::No)).await;
     let Err(CallError::OutcomeUnknown { request_id: Some(request_id), .. }) = unknown else { panic!("{unknown:?}") };
-    assert_eq!(silent.asked()[0].body["request_id"], *request_id);
+    assert_ne!(silent.asked()[0].body["request_id"], *request_id, "a cancel could end the hold of a retry");
 }
 
 #[tokio::test]

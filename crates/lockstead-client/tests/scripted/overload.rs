@@ -111,26 +111,27 @@ async fn a_busy_client_tries_without_a_wait_first_and_its_waiters_need_no_place(
         let with_this_wait = bodies(&node, "acquire").into_iter().filter(|body| body["wait_ms"] == wait_ms);
         with_this_wait.map(|body| body["request_id"].to_string()).collect()
     };
-    assert_eq!((ids(0).len(), ids(50_000).len()), (92, 100));
-    assert!(ids(0).is_subset(&ids(50_000)));
+    assert_eq!((ids(0).len(), ids(5_000).len()), (92, 100));
+    assert!(ids(0).is_subset(&ids(5_000)));
     all_are_granted(burst(&client, [acquire(Wait::Forever)].into_iter())).await;
 }
 
 #[tokio::test]
-async fn callers_that_give_up_send_only_the_withdrawals_of_those_with_a_place() {
+async fn callers_that_give_up_send_only_the_cancels_of_those_with_a_place() {
     let node = FakeNode::start_with_rule(serve_once_resumed).await;
+    node.hang_at("/v1/locks/cancel");
     let client = client_with(&[&node.endpoint], LONG);
     let mut callers = burst(&client, (0..500).map(numbered));
     until(|| names_asked_for(&node).len() == FIRST_LIMIT).await;
     callers.shutdown().await;
     let later = burst(&client, (500..600).map(numbered));
-    let before = bodies(&node, "acquire").len();
-    until(|| bodies(&node, "acquire").len() >= before + 2 * FIRST_LIMIT).await;
+    let cancels = || bodies(&node, "cancel").len();
+    until(|| cancels() >= 2 * (FIRST_LIMIT - 1)).await;
     assert_eq!(names_asked_for(&node).len(), FIRST_LIMIT);
     assert!(node.hanging() <= REQUESTS_MAX, "{}", node.hanging());
+    node.hang_at("");
     node.resume();
     all_are_granted(later).await;
-    until(|| bodies(&node, "release").len() >= FIRST_LIMIT).await;
 }
 
 #[tokio::test]

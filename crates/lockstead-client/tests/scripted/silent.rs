@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use lockstead_client::{
-    AcquireOutcome, CallError, Claim, Freshness, GetOutcome, ReleaseOutcome, Renew, RenewOutcome, Wait,
+    Acquire, AcquireOutcome, CallError, Claim, Freshness, GetOutcome, ReleaseOutcome, Renew, RenewOutcome, Wait,
 };
 use tokio::time::Instant;
 
-use crate::fake::{FakeNode, Step, error, error_after, nobody, say};
+use crate::batches::RELEASED;
+use crate::fake::{FakeNode, Step, error, error_after, nobody, say, until};
 use crate::{GRANT, HELD, acquire, client, client_with, promotion};
 
 /// A call that does not wait for the end of the silence, 6 s. It waits for 1 s of it.
@@ -67,23 +68,25 @@ async fn a_node_that_was_silent_is_not_asked_first_by_the_next_call() {
 }
 
 #[tokio::test]
-async fn a_lock_that_a_closed_copy_may_have_got_is_asked_for_once_more() {
+async fn a_lock_that_a_closed_copy_may_have_got_is_searched_for_at_an_older_cluster() {
     let silent = FakeNode::start_hanging().await;
-    let node = FakeNode::start(vec![say(409, HELD), say(200, GRANT)]).await;
+    let node = FakeNode::start(vec![say(409, HELD), say(200, GRANT), say(200, RELEASED)]).await;
+    node.make_older();
     let reply = client(&[&silent.endpoint, &node.endpoint]).acquire(&acquire(Wait::No)).await.unwrap();
-    assert!(matches!(reply.outcome, AcquireOutcome::Granted(_)), "{reply:?}");
+    assert!(matches!(reply.outcome, AcquireOutcome::Held(_)), "{reply:?}");
+    until(|| node.asked().len() == 3).await;
     let asked = node.asked();
     assert_eq!(asked[0].body["request_id"], asked[1].body["request_id"]);
+    assert_eq!(asked[2].target, "/v1/locks/release");
 }
 
 #[tokio::test]
 async fn a_wait_is_closed_at_a_node_that_stops_answering_and_keeps_its_place_at_the_next() {
     let frozen = FakeNode::start_in("one", vec![Step::Freeze]).await;
     let node = FakeNode::start_in("one", vec![say(200, GRANT)]).await;
-    let wait = acquire(Wait::UpTo(Duration::from_mins(1)));
+    let wait = acquire(Wait::UpTo(Duration::from_secs(1)));
     client(&[&frozen.endpoint, &node.endpoint]).acquire(&wait).await.unwrap();
-    // The wait, and the question that showed the silence.
-    frozen.until_given_up(2).await;
+    frozen.until_given_up(1).await;
     let (before, after) = (&frozen.asked()[0].body, &node.asked()[0].body);
     assert_eq!(before["request_id"], after["request_id"]);
     let queued_ms = after["queued_ms"].as_u64().unwrap();
@@ -97,7 +100,19 @@ async fn a_wait_stays_at_a_node_that_answers() {
     let client = client(&[&busy.endpoint, &other.endpoint]);
     tokio::spawn(async move { client.acquire(&acquire(Wait::Forever)).await }).await.unwrap().unwrap();
     assert_eq!((busy.asked().len(), other.asked().len()), (1, 0));
-    assert!(busy.asked_who() >= 2, "it was asked meanwhile");
+    assert_eq!(busy.asked_who(), 1, "a poll needs no probes");
+}
+
+#[tokio::test]
+async fn after_a_late_poll_no_idle_connection_is_used() {
+    let node = FakeNode::start(vec![say(409, HELD), say(409, HELD), Step::Hang, say(200, GRANT)]).await;
+    let (client, request) = (client(&[&node.endpoint]), acquire(Wait::UpTo(Duration::from_millis(50))));
+    let alone = Acquire { owner: Some("me".to_owned()), ..acquire(Wait::No) };
+    let (first, second) = tokio::join!(client.acquire(&alone), client.acquire(&alone));
+    assert!(first.is_ok() && second.is_ok());
+    client.acquire(&request).await.unwrap();
+    let connections: Vec<_> = node.asked().iter().map(|asked| asked.connection).collect();
+    assert!(!connections[..3].contains(&connections[3]), "{connections:?}");
 }
 
 #[tokio::test]
