@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use lockstead_client::{
     Acquire, AcquireOutcome, AcquireTerms, CallError, Client, Granted, InTheWay, NotAcquired, Reply, Wait,
 };
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::holders::{labels, refused_line, sharing};
 use crate::options::{ApiArgs, Nodes, TermsArgs, client, duration};
@@ -102,7 +102,7 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
     let client = client(&api.nodes)?;
     let reply = unless_signal(&client, &request, &terms)
         .await?
-        .map_err(|error| with_retry_advice(print_refusal(error, &api)))?;
+        .map_err(|error| with_retry_advice(print_refusal(error, &api), &request))?;
     match reply.granted(&request) {
         Ok(granted) => {
             let text = match wanted {
@@ -110,7 +110,9 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
                 Print::Fence => granted.fence().to_string().into(),
                 Print::Json => reply.body.clone(),
             };
-            let Err(failure) = print(&text).await else { return Ok(report(granted, &terms.also)) };
+            let Err(failure) = print(&text).await else {
+                return Ok(report(&request, granted, &terms.also, &api.nodes).await);
+            };
             let lock_state = without_token(&request, granted, &api.nodes).await;
             Err(Failure { message: format!("{}; {lock_state}", failure.message), ..failure })
         }
@@ -127,7 +129,7 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
     }
 }
 
-/// Acquires the lock, unless a signal arrives first. A grant that races with the signal is released before the exit.
+/// Acquires the lock, unless a signal arrives first. A grant that races with the signal is given back before the exit.
 async fn unless_signal(
     client: &Client,
     request: &Acquire,
@@ -148,17 +150,29 @@ async fn unless_signal(
     }
 }
 
-/// If the outcome is unknown, tells the user how to find it out: a retry with the same request id returns the grant.
-fn with_retry_advice(error: CallError) -> Failure {
-    let CallError::OutcomeUnknown { request_id: Some(request_id), .. } = &error else { return error.into() };
-    let advice = format!("run the same command with --request-id {request_id} to get the grant, if there was one");
+/// If the outcome is unknown, tells the user what became of a grant. Only a request id of the user's own is not cancelled.
+fn with_retry_advice(error: CallError, request: &Acquire) -> Failure {
+    if !matches!(error, CallError::OutcomeUnknown { .. }) {
+        return error.into();
+    }
+    let advice = if is_repeatable(request) {
+        "run the same command again to get the grant, if there was one"
+    } else {
+        "unless a node got the cancel, a grant stays until its TTL ends. With --request-id, a retry gets such a grant"
+    };
     Failure::new(Exit::Unavailable, format!("{error}; {advice}"))
 }
 
-fn report(granted: &Granted, also: &[String]) -> Exit {
-    // The response took longer than the TTL, so the token is useless.
+/// Whether another run of the same command gets the same token.
+fn is_repeatable(request: &Acquire) -> bool {
+    request.owner.is_some() || request.request_id.is_some()
+}
+
+async fn report(request: &Acquire, granted: &Granted, also: &[String], nodes: &Nodes) -> Exit {
+    // The response took longer than the TTL, so the token is useless. The cluster may count the grant for longer.
     if granted.valid_for().is_zero() {
         say(&format!("{} was granted, and its TTL ended before the token was printed", quoted(&granted.answer.name)));
+        let _over_in_any_case = timeout(GIVE_BACK_TIME_MAX, without_token(request, granted, nodes)).await;
         return Exit::Lost;
     }
     say(&granted_line(granted, also));
@@ -169,7 +183,7 @@ fn report(granted: &Granted, also: &[String]) -> Exit {
 /// has an owner or a request id: then an earlier run may have got the same token, and may still use it.
 async fn without_token(request: &Acquire, granted: &Granted, nodes: &Nodes) -> String {
     let name = quoted(&granted.answer.name);
-    if request.owner.is_some() || request.request_id.is_some() {
+    if is_repeatable(request) {
         return format!("{name} is held; run the same command again to get its token");
     }
     let Ok(client) = client(&Nodes { timeout: GIVE_BACK_TIME_MAX, ..nodes.clone() }) else {

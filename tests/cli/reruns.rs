@@ -122,6 +122,21 @@ fn a_retry_meets_no_process_of_the_run_before() {
 }
 
 #[test]
+fn a_retry_does_not_meet_the_hold_that_an_outage_has_left() {
+    let (mut cluster, home) = (Cluster::start(1), TempDir::new().unwrap());
+    let down = home.path().join("down");
+    let job = "test -e $0 && exit; echo runs; until test -e $0; do sleep 0.02; done; exit 9";
+    let line = format!("lockstead exec L --ttl 10m --timeout 1s --retries 5 -- sh -c '{job}' {} 2>&1", down.display());
+    let mut exec = Line::start(&cluster.api(1).address.to_string(), &line);
+    assert_eq!(exec.prints(), "runs");
+    cluster.kill_all();
+    std::fs::write(down, "").unwrap();
+    while !exec.prints().contains("retry 1 of 5") {}
+    cluster.start_all();
+    assert_eq!(exec.end().0, Some(0));
+}
+
+#[test]
 fn a_command_that_exited_with_0_is_not_retried() {
     for (options, code) in [("--schedule @yearly --drain 100ms", 143), ("--max-time 3s", 124)] {
         let ran = on_a_cluster(&format!("lockstead exec L --retries 1 {options} -- sh -c 'echo ran; sleep 600 &'"));

@@ -207,6 +207,9 @@ pub(crate) struct ExecHoldArgs {
     /// The locks on which the command has failed, in that order.
     #[arg(long)]
     pub(super) failed_on: Vec<String>,
+    /// An earlier holder is still releasing its lock.
+    #[arg(long)]
+    pub(super) follows_release: bool,
     #[command(flatten)]
     pub(super) exec: ExecArgs,
 }

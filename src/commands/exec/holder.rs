@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
-use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
-use lockstead_client::{Client, Guard, Lease, NotAcquired, ReleaseError, Wait};
+use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody, LockMode};
+use lockstead_client::{Client, Guard, Lease, LostReason, NotAcquired, ReleaseError, Wait};
 use rustix::process::{Pid, getppid, setsid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -15,7 +15,7 @@ use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::schedule::Turn;
 use super::times::Times;
-use super::{on_file, refusal};
+use super::{lingering, on_file, refusal};
 use crate::holders::labels;
 use crate::options::{Backend, client};
 use crate::output::{Exit, Failure, Reader, escaped, logging, quoted, say};
@@ -38,7 +38,9 @@ enum Unacquired {
 }
 
 /// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
-pub(crate) fn run(ExecHoldArgs { turn, failed_on, exec: args }: &ExecHoldArgs) -> Result<Exit, Failure> {
+pub(crate) fn run(
+    ExecHoldArgs { turn, failed_on, follows_release, exec: args }: &ExecHoldArgs,
+) -> Result<Exit, Failure> {
     // In its own session, the holder gets no signals from the terminal, and is not stopped for writing to it.
     let _leads_already = setsid();
     platform::set_own_name(mark::HOLDER_NAME);
@@ -59,9 +61,10 @@ pub(crate) fn run(ExecHoldArgs { turn, failed_on, exec: args }: &ExecHoldArgs) -
             return Ok(Exit::Done);
         };
         let client = client(&nodes)?;
+        let last_wait = follows_release.then_some(lingering::RELEASE_TIME_MAX);
         let acquired = tokio::select! {
             biased;
-            acquired = acquire(args, turn.as_ref(), &client, &mut messages) => acquired,
+            acquired = acquire(args, turn.as_ref(), last_wait, &client, &mut messages) => acquired,
             never = in_the_way::announce(args, &client) => never,
         };
         let guard = match acquired {
@@ -71,12 +74,19 @@ pub(crate) fn run(ExecHoldArgs { turn, failed_on, exec: args }: &ExecHoldArgs) -
             Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error),
         };
         messages.send(&held(&guard, guard.lease())).await;
-        let name = guard.name().to_owned();
-        match hold(&mut messages, &guard, times, exec, &args.leave).await {
+        let (name, fence) = (guard.name().to_owned(), guard.fence());
+        let order = hold(&mut messages, &guard, times, exec, &args.leave).await;
+        let is_over = matches!(guard.lost_reason(), Some(LostReason::NotHolder | LostReason::WrongCluster));
+        let exit = match &order {
             ExecMessage::GiveUp => Ok(give_up(&name, guard, &client).await),
             ExecMessage::Unused => released(&name, guard.release().await),
-            order => end_hold(args, &order, guard, &client).await,
+            order => end_hold(args, order, guard, &client).await,
+        };
+        let exit = exit.unwrap_or_else(Failure::report);
+        if !is_over && lingering::is_needed(args, &order, exit) {
+            lingering::linger((&name, fence), exit, &client, &mut messages).await;
         }
+        Ok(exit)
     })
 }
 
@@ -113,9 +123,11 @@ async fn hold_file(messages: &mut Messages, times: Times, exec: Pid, leave: &[St
     on_file::unlock_for_daemons(&locked_files, &leftovers, exec);
 }
 
+/// Takes the lock. If it is held when the wait is over, `last_wait` is added.
 async fn acquire(
     args: &ExecArgs,
     turn: Option<&Turn>,
+    last_wait: Option<Duration>,
     client: &Client,
     messages: &mut Messages,
 ) -> Result<Guard, Unacquired> {
@@ -139,7 +151,10 @@ async fn acquire(
             return Err(Unacquired::Nested(name));
         }
     }
-    attempt(turn.map_or(args.wait, |turn| turn.wait(args.wait))).await
+    match (attempt(turn.map_or(args.wait, |turn| turn.wait(args.wait))).await, last_wait) {
+        (Err(Unacquired::Refused(NotAcquired::Held(lock))), Some(wait)) if !lock.is_done => attempt(wait.into()).await,
+        (acquired, _) => acquired,
+    }
 }
 
 fn held(guard: &Guard, lease: Lease) -> HolderMessage {
@@ -239,21 +254,30 @@ fn released(name: &str, outcome: Result<(), ReleaseError>) -> Result<Exit, Failu
 /// Releases a lock that was lost, in case it is still held, and says how it was lost.
 async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
     let (shown, fence) = (quoted(name), guard.fence());
-    match timeout(LAST_CALL_TIME_MAX, guard.failed()).await {
-        Ok(Ok(())) => say(&format!("no node had answered in time to renew {shown}")),
-        Ok(Err(ReleaseError::NotHolder)) => match in_the_way::after_loss(name, fence, client).await {
-            Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {
-                let how = if why == CooldownWhy::Broken { "broken" } else { "lost" };
-                say(&format!("{shown} was {how}: {}", escaped(&reason)));
-            }
-            Some(HolderBody { cooldown: Some(_), .. }) => say(&format!("{shown} had expired")),
-            None => say(&format!("{shown} had expired, or was broken")),
-            Some(holder) => {
-                say(&format!("{shown} is held by {}", labels::holder_since(&holder, Reader::of_messages())));
-            }
+    let why = match timeout(LAST_CALL_TIME_MAX, guard.failed()).await {
+        Ok(Ok(())) => format!("no node had answered in time to renew {shown}"),
+        Ok(Err(ReleaseError::NotHolder)) => match in_the_way::holders(name, client).await {
+            Some(holders) => how_lost(&shown, fence, holders),
+            None => format!("no node answers, so {shown} can't be renewed"),
         },
-        Ok(Err(ReleaseError::Call(error))) => say(&format!("no node can renew {shown}: {error}")),
-        Err(_) => say(&format!("no node answers, so {shown} can't be renewed")),
-    }
+        Ok(Err(ReleaseError::Call(error))) => format!("no node can renew {shown}: {error}"),
+        Err(_) => format!("no node answers, so {shown} can't be renewed"),
+    };
+    say(&why);
     Exit::Lost
+}
+
+/// Explains a loss by the lost hold, or else by the lock's new exclusive holder. Other shared holders don't explain it.
+fn how_lost(shown: &str, fence: u64, holders: Vec<HolderBody>) -> String {
+    match holders.into_iter().find(|holder| holder.fence.0 == fence || holder.mode == LockMode::Exclusive) {
+        Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {
+            let how = if why == CooldownWhy::Broken { "broken" } else { "lost" };
+            format!("{shown} was {how}: {}", escaped(&reason))
+        }
+        Some(HolderBody { cooldown: Some(_), .. }) => format!("{shown} had expired"),
+        None => format!("{shown} had expired, or was broken"),
+        // A lost lock with a delay is not released.
+        Some(holder) if holder.fence.0 == fence => format!("no node had answered in time to renew {shown}"),
+        Some(holder) => format!("{shown} is held by {}", labels::holder_since(&holder, Reader::of_messages())),
+    }
 }

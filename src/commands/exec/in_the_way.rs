@@ -5,7 +5,7 @@ use std::iter::once;
 use std::time::Duration;
 
 use futures::future::join_all;
-use lockstead_client::api::{Holder, HolderBody, Holders, LockMode, LockState, Waiter};
+use lockstead_client::api::{Holder, HolderBody, Holders, LockState, Waiter};
 use lockstead_client::{Client, Freshness, InTheWay};
 use tokio::time::{sleep, timeout};
 
@@ -86,16 +86,16 @@ pub(super) async fn enclosing_lock(args: &ExecArgs, refusal: &InTheWay, client: 
     states(&others, client).await.into_iter().find(|lock| has_no_room(&lock.held)).map(|lock| lock.name)
 }
 
-/// The cooldown of a lost hold, or else the lock's new exclusive holder. Other shared holders don't explain the loss.
-pub(super) async fn after_loss(name: &str, fence: u64, client: &Client) -> Option<HolderBody> {
-    let holders = state(name, client).await?.held.into_bodies();
-    holders.into_iter().find(|holder| holder.fence.0 == fence || holder.mode == LockMode::Exclusive)
+/// The holders of a lock; `None` if no node answers.
+pub(super) async fn holders(name: &str, client: &Client) -> Option<Vec<HolderBody>> {
+    Some(look_up(name, client).await?.map(|state| state.held.into_bodies()).unwrap_or_default())
 }
 
 async fn states(names: &[&str], client: &Client) -> Vec<LockState> {
-    join_all(names.iter().map(|name| state(name, client))).await.into_iter().flatten().collect()
+    join_all(names.iter().map(|name| look_up(name, client))).await.into_iter().flatten().flatten().collect()
 }
 
-async fn state(name: &str, client: &Client) -> Option<LockState> {
-    timeout(LOOK_UP_TIME_MAX, client.lock_state(name, Freshness::Linearizable)).await.ok()?.ok()?.outcome
+/// The outer `None` says that no node has answered.
+async fn look_up(name: &str, client: &Client) -> Option<Option<LockState>> {
+    Some(timeout(LOOK_UP_TIME_MAX, client.lock_state(name, Freshness::Linearizable)).await.ok()?.ok()?.outcome)
 }

@@ -1,5 +1,6 @@
 //! The lock as exec sees it: one interface over a cluster's lease and a locked file.
 
+use std::future::pending;
 use std::io;
 use std::ops::ControlFlow;
 use std::pin::pin;
@@ -12,6 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::args::ExecArgs;
 use super::children::{Children, Started, this_program};
+use super::lingering::Lingering;
 use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::on_file::HeldFile;
 use super::schedule::Turn;
@@ -55,7 +57,7 @@ impl Lock {
     pub(super) async fn take(
         args: &ExecArgs,
         turn: Option<&Turn>,
-        failed_on: &[String],
+        (failed_on, lingering): (&[String], &Lingering),
         times: Times,
         children: &Children,
         interrupted: impl Future<Output = Exit>,
@@ -72,7 +74,7 @@ impl Lock {
                 ControlFlow::Break(exit) => return Ok(ControlFlow::Break(exit)),
             };
             // This holder may outlive exec, and must not keep the caller's pipe open then.
-            let (holder, mut messages) = start_holder(children, None, &[], Stdio::null())?;
+            let (holder, mut messages) = start_holder(children, Vec::new(), Stdio::null())?;
             // Wait until the holder has set its process name. An enclosing exec recognises this exec by that name, and
             // would otherwise signal the command itself.
             tokio::select! {
@@ -82,7 +84,10 @@ impl Lock {
             let (name, fence, kind) = (file.name.clone(), file.fence(), Kind::File(file));
             return Ok(ControlFlow::Continue(Self { name, fence, period: None, holder, messages, kind }));
         }
-        let (holder, mut messages) = start_holder(children, turn, failed_on, Stdio::inherit())?;
+        let mut options = Vec::from_iter(turn.map(|turn| format!("--turn={}", serde_json::json!(turn))));
+        options.extend(failed_on.iter().map(|name| format!("--failed-on={name}")));
+        options.extend(lingering.has_holder().then(|| "--follows-release".to_owned()));
+        let (holder, mut messages) = start_holder(children, options, Stdio::inherit())?;
         let message = tokio::select! {
             biased;
             exit = interrupted => {
@@ -134,6 +139,17 @@ impl Lock {
         self.messages.send(message).await;
     }
 
+    /// Waits until the holder says that it lingers after its last order, and returns its exit code.
+    pub(super) async fn until_lingering(&mut self, lingering: &Lingering) -> u8 {
+        while let Some(message) = self.messages.receive().await {
+            if let HolderMessage::Lingers(code) = message {
+                lingering.add(&self.holder, &self.messages);
+                return code;
+            }
+        }
+        pending().await
+    }
+
     /// Checks that the lock is held with time to spare. Exec may have been paused, so the lease that it knows may be
     /// stale.
     pub(super) async fn confirm(&mut self) -> bool {
@@ -163,7 +179,7 @@ impl Lock {
                 biased;
                 message = self.messages.receive() => match message {
                     Some(HolderMessage::Held { lease, .. }) => (known.lease, known.asked) = (lease, None),
-                    Some(HolderMessage::Ready) => {}
+                    Some(HolderMessage::Ready | HolderMessage::Lingers(_)) => {}
                     Some(HolderMessage::Lost) | None => return,
                 },
                 () = known.until_due() => {
@@ -188,15 +204,9 @@ impl KnownLease {
     }
 }
 
-fn start_holder(
-    children: &Children,
-    turn: Option<&Turn>,
-    failed_on: &[String],
-    stderr: Stdio,
-) -> Result<(Started, Messages), Failure> {
+fn start_holder(children: &Children, options: Vec<String>, stderr: Stdio) -> Result<(Started, Messages), Failure> {
     let mut command = this_program("exec-hold");
-    command.args(turn.map(|turn| format!("--turn={}", serde_json::json!(turn))));
-    command.args(failed_on.iter().map(|name| format!("--failed-on={name}")));
+    command.args(options);
     let mut words = std::env::args_os().collect();
     move_behind_command(&mut words, 1);
     command.args(words.iter().skip(2)).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(stderr);

@@ -21,6 +21,8 @@ pub(super) enum HolderMessage {
     Lost,
     /// The holder of a file lock has started its own session and set its process name.
     Ready,
+    /// The holder's work is done, with this exit code. It [lingers](super::lingering), because no node has answered.
+    Lingers(u8),
 }
 
 /// From exec to the holder.
@@ -62,6 +64,11 @@ impl Messages {
     /// The holder's side.
     pub(super) fn of_standard_streams() -> io::Result<Self> {
         Self::new(io::stdin().as_fd().try_clone_to_owned()?, io::stdout().as_fd().try_clone_to_owned()?)
+    }
+
+    /// A descriptor that keeps the other side from seeing the end of the messages.
+    pub(super) fn keep_open(&self) -> io::Result<OwnedFd> {
+        self.out.as_fd().try_clone_to_owned()
     }
 
     /// Sends a message. If the other side is gone, only [`Messages::receive`] says so.

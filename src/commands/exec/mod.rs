@@ -14,7 +14,8 @@
 //! Invariants:
 //! 1. While the job runs, exec knows a lease that is not over, or is about to stop the job.
 //! 2. The lock is released only once the whole job is gone, except for its [`daemons`].
-//! 3. A further run meets no lock and no work of the one before it, and a retry gets the same [`inputs`].
+//! 3. A further run meets no lock and no work of the one before it, and a retry gets the same [`inputs`]. After an
+//!    outage, that takes a [`lingering`] holder.
 
 mod args;
 mod children;
@@ -25,6 +26,7 @@ mod holder;
 mod in_the_way;
 mod inputs;
 mod job;
+mod lingering;
 mod lock;
 mod messages;
 mod on_file;

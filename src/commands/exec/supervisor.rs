@@ -4,6 +4,7 @@ mod tries;
 
 use std::ops::ControlFlow;
 use std::pin::pin;
+use std::rc::Rc;
 use std::time::Duration;
 
 use lockstead_client::Wait;
@@ -19,6 +20,7 @@ use super::command;
 use super::holder::GIVE_UP_TIME_MAX;
 use super::inputs::Inputs;
 use super::job::Job;
+use super::lingering::Lingering;
 use super::lock::Lock;
 use super::messages::ExecMessage;
 use super::relay::Relay;
@@ -46,6 +48,7 @@ pub(super) struct Supervisor<'a> {
     /// The last signal that asked for the end.
     interruption: Option<Received>,
     inputs: Inputs,
+    lingering: Rc<Lingering>,
 }
 
 /// One run of the command.
@@ -90,7 +93,7 @@ impl<'a> Supervisor<'a> {
         let passed_on = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH];
         let job_control = terminal.iter().flat_map(|_| [SIGTSTP, SIGTTIN, SIGTTOU]);
         let inbox = Inbox::open(passed_on.into_iter().chain(job_control))?;
-        Ok(Self { args, times, children, inbox, terminal, interruption: None, inputs })
+        Ok(Self { args, times, children, inbox, terminal, interruption: None, inputs, lingering: Rc::default() })
     }
 
     /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
@@ -99,18 +102,24 @@ impl<'a> Supervisor<'a> {
         turn: Option<&Turn>,
         failed_on: &[String],
     ) -> Result<ControlFlow<Exit, Lock>, Failure> {
-        let mut is_retry = false;
+        let (mut is_retry, lingering) = (false, Rc::clone(&self.lingering));
         let too_late =
             |why| ControlFlow::Break(Failure::new(Exit::Busy, format!("the command is not started: {why}")).report());
         loop {
             // A late start asks too: the period may be done, and otherwise the job must get a record to become overdue.
-            let mut lock =
-                match Lock::take(self.args, turn, failed_on, self.times, self.children, self.until_interrupted())
-                    .await?
-                {
-                    ControlFlow::Continue(lock) => lock,
-                    refused @ ControlFlow::Break(_) => return Ok(refused),
-                };
+            let mut lock = match Lock::take(
+                self.args,
+                turn,
+                (failed_on, &lingering),
+                self.times,
+                self.children,
+                self.until_interrupted(),
+            )
+            .await?
+            {
+                ControlFlow::Continue(lock) => lock,
+                refused @ ControlFlow::Break(_) => return Ok(refused),
+            };
             tokio::select! {
                 biased;
                 _ = self.until_interrupted() => {}
@@ -346,10 +355,13 @@ impl<'a> Supervisor<'a> {
             }
             _ => self.args.backend.timeout.max(self.times.ttl).saturating_add(RELEASE_TIME_MORE),
         };
+        let (holder, lingering) = (lock.holder.clone(), Rc::clone(&self.lingering));
         let status = tokio::select! {
-            status = self.children.end_within(&lock.holder, time_max) => status,
+            biased;
+            code = lock.until_lingering(&lingering) => return Some(code),
+            status = self.children.end_within(&holder, time_max) => status,
             _ = self.until_interrupted() => match order {
-                ExecMessage::Done => timeout(CONFIRM_TIME_AFTER_SIGNAL, self.children.until_ended(&lock.holder)).await.ok(),
+                ExecMessage::Done => timeout(CONFIRM_TIME_AFTER_SIGNAL, self.children.until_ended(&holder)).await.ok(),
                 _ => None,
             },
         };
