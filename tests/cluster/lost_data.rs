@@ -81,6 +81,18 @@ fn a_volume_that_is_mounted_late_is_left_as_it_is() {
 }
 
 #[test]
+fn a_node_notices_each_file_that_its_next_start_would_need() {
+    for part in ["journal/2.seg", "log/conf", ".snap"] {
+        let mut cluster = Cluster::start(1);
+        take(&cluster.api(1), "L", secs(60));
+        cluster.api(1).snapshot().unwrap().must_be_ok();
+        let files = contents(&cluster.node(1).dir).into_keys();
+        fs::remove_file(files.filter(|path| path.to_string_lossy().ends_with(part)).max().unwrap()).unwrap();
+        must_say_that_its_data_is_lost(cluster.api(1), part);
+    }
+}
+
+#[test]
 fn the_others_go_on_without_an_idle_leader_that_has_lost_a_part_of_its_data() {
     let mut cluster = Cluster::start(3);
     let (leader, others) = cluster.leader_and_others::<2>();

@@ -46,12 +46,17 @@ impl Health {
 
     /// Stops the node when its data is lost. An idle node would find that out only at its next write.
     pub(crate) async fn watch_data(self: Arc<Self>) {
-        let Node { host, identity, .. } = &*self.node;
+        let Node { host, identity, machine, .. } = &*self.node;
         host.anchor.pin_name(&identity.file());
         host.anchor.pin_name(&identity.snapshot_dir());
         loop {
-            let anchor = host.anchor.clone();
-            if let Ok(Err(loss)) = host.unblock(move || anchor.check()).await {
+            let (anchor, machine) = (host.anchor.clone(), machine.clone());
+            let check = move || {
+                anchor.check()?;
+                machine.missing_snapshot().inspect(|path| anchor.miss(path));
+                anchor.check()
+            };
+            if let Ok(Err(loss)) = host.unblock(check).await {
                 return self.node.stop(StopReason::Storage(loss.to_string()));
             }
             sleep(LOOK_AT_DATA_EVERY).await;

@@ -14,6 +14,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
+const MISSING: &str = "was deleted, moved, or covered by a mount";
+
 /// Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Anchor {
@@ -60,6 +62,11 @@ impl Anchor {
         self.loss().map_or(Ok(()), |why| Err(io::Error::other(why)))
     }
 
+    /// Records that a file is missing which has no pin, because its name changes.
+    pub(crate) fn miss(&self, path: &Path) {
+        self.loss.get_or_init(|| loss_of(path, MISSING));
+    }
+
     /// What an earlier check has found.
     pub(crate) fn loss(&self) -> Option<&str> {
         self.loss.get().map(String::as_str)
@@ -70,15 +77,17 @@ impl Pin {
     fn loss(&self) -> Option<String> {
         let what = match self.path.metadata() {
             Ok(found) if self.opened.as_ref().is_some_and(|(_, opened)| *opened != inode(&found)) => {
-                "was replaced, or covered by a mount,"
+                "was replaced, or covered by a mount"
             }
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-                "was deleted or moved"
-            }
+            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => MISSING,
             _ => return None,
         };
-        Some(format!("its data is lost: {} {what} while it ran", self.path.display()))
+        Some(loss_of(&self.path, what))
     }
+}
+
+fn loss_of(path: &Path, what: &str) -> String {
+    format!("its data is lost: while it ran, {} {what}", path.display())
 }
 
 fn inode(metadata: &Metadata) -> Inode {

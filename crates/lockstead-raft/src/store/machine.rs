@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::{Stream, TryStreamExt};
@@ -102,6 +102,11 @@ impl StateMachine {
             let found = self.log.log_id_at(index);
             found.inspect_err(|error| tracing::error!(%error, index, "the log cannot be read")).ok().flatten()
         })
+    }
+
+    /// The file of the newest snapshot, if it is gone. Blocks.
+    pub(crate) fn missing_snapshot(&self) -> Option<PathBuf> {
+        self.files.missing()
     }
 
     async fn persist(&self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<StoredSnapshot> {

@@ -117,8 +117,8 @@ pub(super) struct SnapshotFiles {
     files: Arc<dyn Files>,
     dir: PathBuf,
     cluster: ClusterCell,
-    /// Allows only one write at a time.
-    writing: Mutex<()>,
+    /// The file that the next start would load. It is locked during a write.
+    newest: Mutex<Option<PathBuf>>,
 }
 
 impl SnapshotFiles {
@@ -126,7 +126,7 @@ impl SnapshotFiles {
     pub(super) fn open(files: Arc<dyn Files>, dir: &Path, cluster: ClusterCell) -> Result<Self, OpenError> {
         let prepared = files.create_dir_all(dir).and_then(|()| files.remove_unfinished(dir, "tmp"));
         prepared.map_err(OpenError::at(dir))?;
-        Ok(Self { files, dir: dir.to_owned(), cluster, writing: Mutex::new(()) })
+        Ok(Self { files, dir: dir.to_owned(), cluster, newest: Mutex::default() })
     }
 
     /// Loads the newest intact snapshot, if there is one. It must cover the log up to `purged`.
@@ -143,6 +143,7 @@ impl SnapshotFiles {
             match self.decode(&path, &self.files.read(&path).map_err(OpenError::at(&path))?) {
                 Ok(snapshot) => {
                     found = Some(snapshot);
+                    *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(path);
                     break;
                 }
                 Err(Unusable::Damaged(why)) => damaged.push((path, why)),
@@ -171,11 +172,18 @@ impl SnapshotFiles {
 
     /// Writes a snapshot durably, and removes all but the newest two. Blocks.
     pub(super) fn persist(&self, meta: &SnapshotMeta, data: &[u8]) -> io::Result<StoredSnapshot> {
-        let _one_at_a_time = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = self.encode(meta, data);
         self.files.write_whole(&self.dir.join(file_name(meta)), "tmp", &bytes)?;
+        *newest = newest.take().max(Some(self.dir.join(file_name(meta))));
         self.prune()?;
         Ok(StoredSnapshot { meta: meta.clone(), data: data.to_vec(), file_bytes: bytes.len() as u64 })
+    }
+
+    /// The newest file, if it is gone. Blocks.
+    pub(super) fn missing(&self) -> Option<PathBuf> {
+        let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        newest.clone().filter(|path| self.names().is_ok_and(|paths| !paths.contains(path)))
     }
 
     fn prune(&self) -> io::Result<()> {
@@ -251,7 +259,7 @@ mod tests {
     #[test]
     fn no_bytes_that_pass_for_a_snapshot_can_stop_a_node() {
         let cluster = Arc::new(std::sync::OnceLock::from(ClusterId(7)));
-        let files = SnapshotFiles { files: Host::real().files, dir: PathBuf::new(), cluster, writing: Mutex::new(()) };
+        let files = SnapshotFiles { files: Host::real().files, dir: PathBuf::new(), cluster, newest: Mutex::default() };
         let residue = Residue { retired: [4, 9].into(), ..Residue::default() };
         let snapshot = first_snapshot(residue, 2, Member::default());
         let path = PathBuf::from(file_name(&snapshot.meta));

@@ -66,9 +66,8 @@ pub(in crate::store) fn recover(dir: &Path, layout: Layout, anchor: &Anchor) -> 
         trees.put_checkpoint(&checkpoint).map_err(|error| sled_refuses(dir, error))?;
         make_durable(&mut disk).map_err(OpenError::at(&database))?;
     }
-    for path in [database, segments.path(0)] {
-        anchor.pin(&path).map_err(OpenError::at(&path))?;
-    }
+    anchor.pin(&database).map_err(OpenError::at(&database))?;
+    anchor.pin_name(&dir.join("conf"));
     Ok(Recovered { trees, disk, tail, segments, journal, checkpoint })
 }
 

@@ -70,7 +70,7 @@ impl SegmentFiles {
         self.layout
     }
 
-    pub(in crate::store) fn path(&self, slot: usize) -> PathBuf {
+    pub(super) fn path(&self, slot: usize) -> PathBuf {
         self.dir.join(format!("{}.seg", slot + 1))
     }
 
@@ -82,11 +82,14 @@ impl SegmentFiles {
 
     /// Opens an existing segment.
     pub(super) fn open(&self, slot: usize) -> io::Result<File> {
-        OpenOptions::new().read(true).write(true).open(self.path(slot))
+        let segment = OpenOptions::new().read(true).write(true).open(self.path(slot))?;
+        self.anchor.pin(&self.path(slot)).map(|()| segment)
     }
 
     /// Makes a segment full of zeros, durably; a crash leaves all of it or nothing under its name.
     pub(in crate::store) fn create(&self, slot: usize) -> io::Result<File> {
-        create_whole(&self.anchor, &self.path(slot), "new", |file| file.write_all(&vec![0; self.layout.segment_bytes]))
+        let (path, zeros) = (self.path(slot), vec![0; self.layout.segment_bytes]);
+        let segment = create_whole(&self.anchor, &path, "new", |file| file.write_all(&zeros))?;
+        self.anchor.pin(&path).map(|()| segment)
     }
 }
