@@ -209,6 +209,14 @@ def a_lost_guard_does_not_skip_its_delay(t):
 
 
 @case
+def work_that_is_cut_short_by_failing_renewals_does_not_skip_its_delay(t):
+    link, lock = t.link(), t.lock()
+    link.rule = lambda request: link.error(503, **NO_LEADER) if request.renewed else link.forward(request)
+    expect(t.client(link.url)("with", name=lock, work=300, ttl=4, delay=60), error="not_holder")
+    expect(t.cluster.get(lock), fences=[FENCE])
+
+
+@case
 @needs_a_lasting_client
 def a_lock_that_may_have_been_kept_is_not_released(t):
     link, lock = t.link(), t.lock()

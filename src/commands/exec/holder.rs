@@ -78,7 +78,7 @@ pub(crate) fn run(
         let order = hold(&mut messages, &guard, times, exec, &args.leave).await;
         let is_over = matches!(guard.lost_reason(), Some(LostReason::NotHolder | LostReason::WrongCluster));
         let exit = match &order {
-            ExecMessage::GiveUp => Ok(give_up(&name, guard, &client).await),
+            ExecMessage::GiveUp => Ok(give_up(args, guard, &client).await),
             ExecMessage::Unused => released(&name, guard.release().await),
             order => end_hold(args, order, guard, &client).await,
         };
@@ -219,7 +219,7 @@ async fn end_hold(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &C
     let (name, shown) = (&guard.name().to_owned(), quoted(guard.name()));
     if !guard.is_held() {
         say(&format!("the lock {shown} was over before the command ended: another may have run at the same time"));
-        return Ok(give_up(name, guard, client).await);
+        return Ok(give_up(args, guard, client).await);
     }
     let recorded = match (order, args.keep) {
         (ExecMessage::Keep, Some(keep)) => guard
@@ -245,16 +245,24 @@ fn released(name: &str, outcome: Result<(), ReleaseError>) -> Result<Exit, Failu
     match outcome {
         Ok(()) | Err(ReleaseError::NotHolder) => Ok(Exit::Done),
         Err(ReleaseError::Call(error)) => {
-            let message = format!("{} can't be released, and expires by itself: {error}", quoted(name));
+            let message =
+                format!("{} can't be released now, and ends with its TTL at the latest: {error}", quoted(name));
             Err(Failure::new(Exit::Unavailable, message))
         }
     }
 }
 
-/// Releases a lock that was lost, in case it is still held, and says how it was lost.
-async fn give_up(name: &str, guard: Guard, client: &Client) -> Exit {
-    let (shown, fence) = (quoted(name), guard.fence());
-    let why = match timeout(LAST_CALL_TIME_MAX, guard.failed()).await {
+/// Releases a lock that was lost, in case it is still held and has no delay, and says how it was lost.
+async fn give_up(args: &ExecArgs, guard: Guard, client: &Client) -> Exit {
+    let (name, shown, fence) = (&guard.name().to_owned(), quoted(guard.name()), guard.fence());
+    let released = if args.delay.is_zero() {
+        timeout(LAST_CALL_TIME_MAX, guard.failed()).await
+    } else {
+        // The job was cut short, perhaps just before the guard's own end. Its drop would release, and so skip the delay.
+        std::mem::forget(guard);
+        Ok(Err(ReleaseError::NotHolder))
+    };
+    let why = match released {
         Ok(Ok(())) => format!("no node had answered in time to renew {shown}"),
         Ok(Err(ReleaseError::NotHolder)) => match in_the_way::holders(name, client).await {
             Some(holders) => how_lost(&shown, fence, holders),
