@@ -84,6 +84,21 @@ def _is_ours(definition: Any) -> bool:
 
 
 @contextmanager
+def _own_fork_server(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """The children of multiprocessing's fork server have the environment from when that was first needed."""
+    from multiprocessing import forkserver
+
+    server = forkserver.ForkServer()
+    monkeypatch.setattr(forkserver, "connect_to_new_process", server.connect_to_new_process)
+    try:
+        yield
+    finally:
+        # It ends once its children have, too.
+        if (alive := getattr(server, "_forkserver_alive_fd", None)) is not None:
+            os.close(alive)
+
+
+@contextmanager
 def _cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     from lockstead._route import tests
 
@@ -105,7 +120,8 @@ def _cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
             endpoints: str = json.loads(line)["endpoints"]
             with tests.served_by(endpoints):
                 monkeypatch.setenv("LOCKSTEAD_ENDPOINTS", endpoints)
-                yield endpoints
+                with _own_fork_server(monkeypatch):
+                    yield endpoints
         finally:
             dev.terminate()
 

@@ -118,6 +118,21 @@ class TestWithAnotherFixtureOfThatName:
     assert {asked.path.rpartition("=")[2] for asked in proxy.asked} == {"/livez", "before", "after"}
 
 
+def test_a_fork_server_of_an_earlier_test_does_not_pass_on_the_cluster_of_the_shell(start: Start) -> None:
+    tests = """
+import multiprocessing, os
+
+def seen_by_a_child():
+    with multiprocessing.get_context("forkserver").Pool(1) as pool:
+        return pool.apply(os.getenv, ["LOCKSTEAD_ENDPOINTS"])
+
+def test_before(): assert seen_by_a_child() == "127.0.0.1:1"
+def test_with_it(lockstead_endpoints): assert seen_by_a_child() == lockstead_endpoints
+def test_after(): assert seen_by_a_child() == "127.0.0.1:1"
+"""
+    output_of(start(tests, LOCKSTEAD_ENDPOINTS="127.0.0.1:1"), 0)
+
+
 def test_wider_fixtures_share_a_cluster_and_other_tests_still_get_their_own(start: Start, proxy: Proxy) -> None:
     tests = f"""
 import os, lockstead, pytest
