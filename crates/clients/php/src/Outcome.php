@@ -27,6 +27,7 @@ final class Outcome
             self::check($result);
             return;
         }
+        /** @var mixed $part */
         foreach ($result as $part) {
             // A closure in an array is more likely a callback among data than work.
             if (!$part instanceof Closure) {
