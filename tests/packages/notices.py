@@ -12,7 +12,6 @@ EXPECTED = [
     ("Lua 5.4", "Lua.org, PUC-Rio"),
     ("ring ", "Brian Smith"),
     ("ring ", "the fiat-crypto authors"),
-    ("chrono-tz ", "public domain"),
     ("regex-syntax ", "UNICODE, INC."),
     ("The standard library of rustc", "The Rust Project Developers"),
     ("The GNU C Library, glibc=2.", "apt-get source glibc=2."),
