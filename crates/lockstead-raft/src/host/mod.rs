@@ -10,6 +10,7 @@ mod clock;
 mod entropy;
 mod files;
 pub(crate) mod local_files;
+mod names;
 mod network;
 mod platform;
 mod stalls;
@@ -56,7 +57,7 @@ impl Host {
         Self {
             clock: Arc::new(SystemClock),
             entropy: Arc::new(entropy::SystemEntropy),
-            network: Arc::new(network::Tcp),
+            network: Arc::new(network::Tcp::new()),
             files: Arc::new(local_files::LocalFiles(anchor.clone())),
             log: Arc::new(DiskLog(anchor.clone())),
             anchor,

@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, lookup_host};
+
+use super::names::Names;
 
 /// A stream of bytes in both directions, such as TCP, or TLS over it.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
@@ -30,11 +32,22 @@ pub trait Listener: Send {
     fn next(&mut self) -> BoxFuture<'_, io::Result<Box<dyn Socket>>>;
 }
 
-pub(super) struct Tcp;
+pub(super) struct Tcp(Names);
+
+impl Tcp {
+    pub(super) fn new() -> Self {
+        Self(Names::new(|name| Box::pin(async move { Ok(lookup_host(name).await?.collect()) })))
+    }
+}
 
 impl Network for Tcp {
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Socket>>> {
-        Box::pin(async move { without_delay(TcpStream::connect(address).await?) })
+        Box::pin(async move {
+            without_delay(match address.parse::<SocketAddr>() {
+                Ok(address) => TcpStream::connect(address).await?,
+                Err(_) => self.0.connect(address, TcpStream::connect).await?,
+            })
+        })
     }
 }
 
