@@ -187,7 +187,8 @@ pub(crate) fn newest_writing(path: &Path) -> io::Result<WallTime> {
     Ok(newest)
 }
 
-/// Returns the disk space of the files below `dir`, in bytes. Files that are removed meanwhile are not counted.
+/// Returns the disk space of the files below `dir`, in bytes. Files that are removed meanwhile are not counted, nor
+/// are the directories of other users, such as a volume's `lost+found`.
 ///
 /// # Errors
 /// The directory cannot be read.
@@ -196,7 +197,10 @@ pub(crate) fn disk_bytes(dir: &Path) -> io::Result<u64> {
     for item in std::fs::read_dir(dir)? {
         let item = item?;
         bytes += match item.metadata() {
-            Ok(metadata) if metadata.is_dir() => disk_bytes(&item.path())?,
+            Ok(metadata) if metadata.is_dir() => match disk_bytes(&item.path()) {
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => 0,
+                counted => counted?,
+            },
             Ok(metadata) => metadata.blocks() * 512,
             Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
             Err(error) => return Err(error),
