@@ -57,10 +57,10 @@ impl Contacts {
     }
 
     /// Probes all other members and logs the changes, until the future is dropped.
-    pub(crate) async fn keep_asking(self, raft: Raft, dialer: Dialer) {
+    pub(crate) async fn keep_asking(self, raft: Raft, dialer: Dialer, has_leader: impl Fn() -> bool) {
         let (me, mut losses) = (*raft.node_id(), LoggedLosses::default());
         loop {
-            let (voters, others) = members(&raft);
+            let (mut voters, others) = members(&raft);
             let asked_at = Instant::now();
             let asking = others.iter().map(async |(id, member)| {
                 let is_there = dialer.is_there(*id, member).await;
@@ -73,8 +73,16 @@ impl Contacts {
             });
             let answers = futures::future::join_all(asking).await;
             let contacts = self.record_probes(asked_at, &answers);
-            let address = |id| others.iter().find(|(other, _)| *other == id).map_or("", |(_, member)| &member.peer);
-            for line in losses.new_lines(me, &voters, &contacts, address) {
+            // Probes need new connections. Locks are still granted if only those fail.
+            if losses.no_quorum_since.is_none() && has_leader() {
+                voters.clear();
+            }
+            let details = |id| {
+                let address = others.iter().find(|(other, _)| *other == id).map_or("", |(_, member)| &member.peer);
+                let error = dialer.failure(id).filter(|_| self.is_lost(id));
+                error.map_or_else(|| format!("({address})"), |error| format!("({address}): {error}"))
+            };
+            for line in losses.new_lines(me, &voters, &contacts, details) {
                 tracing::warn!("{line}");
             }
             sleep(PROBE_AGAIN).await;
@@ -116,12 +124,12 @@ struct LoggedLosses {
 }
 
 impl LoggedLosses {
-    fn new_lines<'a>(
+    fn new_lines(
         &mut self,
         me: NodeId,
         voters: &[BTreeSet<NodeId>],
         contacts: &BTreeMap<NodeId, Contact>,
-        address: impl Fn(NodeId) -> &'a str,
+        details: impl Fn(NodeId) -> String,
     ) -> Vec<String> {
         let mut lines = Vec::new();
         // A node that was removed from the membership no longer counts as lost.
@@ -129,9 +137,9 @@ impl LoggedLosses {
         for (id, contact) in contacts {
             if !contact.is_lost() {
                 let away = self.lost.remove(id).map(|since| in_words(millis(since.elapsed())));
-                lines.extend(away.map(|away| format!("node {id} is back after {away} ({})", address(*id))));
+                lines.extend(away.map(|away| format!("node {id} is back after {away} {}", details(*id))));
             } else if self.lost.insert(*id, contact.answered).is_none() {
-                lines.push(format!("lost contact with node {id} ({})", address(*id)));
+                lines.push(format!("lost contact with node {id} {}", details(*id)));
             }
         }
         let answers = |id: &&NodeId| **id == me || !self.lost.contains_key(id);
@@ -166,10 +174,14 @@ mod tests {
         for silent in probes {
             let answers: Vec<_> = others.iter().map(|id| (*id, !silent.contains(id))).collect();
             let known = contacts.record_probes(Instant::now(), &answers);
-            log.push(losses.new_lines(1, &voters, &known, |_| "h:1"));
+            log.push(losses.new_lines(1, &voters, &known, details));
             tokio::time::advance(Duration::from_secs(10)).await;
         }
         log
+    }
+
+    fn details(_: NodeId) -> String {
+        "(h:1)".to_owned()
     }
 
     const NOTHING: &[&str] = &[];
@@ -205,9 +217,9 @@ mod tests {
         for _ in 0..2 {
             contacts.record_probes(Instant::now(), &[(2, true), (3, false)]);
         }
-        assert_eq!(losses.new_lines(1, &voters, &contacts.get(), |_| "h:1"), ["lost contact with node 3 (h:1)"]);
+        assert_eq!(losses.new_lines(1, &voters, &contacts.get(), details), ["lost contact with node 3 (h:1)"]);
         assert_eq!(
-            losses.new_lines(1, &[[1, 2].into()], &contacts.record_probes(Instant::now(), &[(2, true)]), |_| "h:1"),
+            losses.new_lines(1, &[[1, 2].into()], &contacts.record_probes(Instant::now(), &[(2, true)]), details),
             NOTHING
         );
     }

@@ -182,10 +182,9 @@ impl Elections {
         let measured = format!("round trip {} ms, sync {} ms", round_trip.as_millis(), sync.as_millis());
         if 2 * lost.len() >= voters {
             let addresses: Vec<_> = lost.iter().filter_map(|id| Some(member(&self.raft, *id)?.peer)).collect();
-            format!(
-                "there is no quorum, because nodes {lost:?} of {voters} voters don't answer ({})",
-                addresses.join(", ")
-            )
+            let errors = lost.iter().filter_map(|id| Some(format!(". Node {id}: {}", self.dialer.failure(*id)?)));
+            let (addresses, errors) = (addresses.join(", "), errors.collect::<String>());
+            format!("there is no quorum, because nodes {lost:?} of {voters} voters don't answer ({addresses}){errors}")
         } else if let Some(doubt) = self.may_vote.doubt() {
             format!("this node may not vote: {doubt}")
         } else if round_trip + sync * 2 > self.timing.vote() * 2 / 3 {

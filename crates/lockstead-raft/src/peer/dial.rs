@@ -75,6 +75,8 @@ struct Parts {
     round_trips: Mutex<BTreeMap<NodeId, Recent>>,
     /// See [`Dialer::refusal`].
     refusals: Mutex<BTreeMap<NodeId, String>>,
+    /// See [`Dialer::failure`].
+    failures: Mutex<BTreeMap<NodeId, String>>,
     dial_time_max: Duration,
     tls: Option<Tls>,
     /// See [`Dialer::require`].
@@ -130,6 +132,7 @@ impl Dialer {
         Self(Arc::new(Parts {
             round_trips: Mutex::default(),
             refusals: Mutex::default(),
+            failures: Mutex::default(),
             host,
             card,
             cluster,
@@ -177,11 +180,19 @@ impl Dialer {
         lock(&self.0.refusals).get(&node_id).cloned()
     }
 
-    fn note_refusal<T>(&self, node_id: NodeId, dialed: &Result<T, DialError>) {
-        let mut refusals = lock(&self.0.refusals);
-        match dialed {
-            Ok(_) => drop(refusals.remove(&node_id)),
-            Err(error) => refusals.extend(error.refusal().map(|why| (node_id, why))),
+    /// The error of the last dial to a member, if that failed.
+    pub(crate) fn failure(&self, node_id: NodeId) -> Option<String> {
+        lock(&self.0.failures).get(&node_id).cloned()
+    }
+
+    fn note_outcome<T>(&self, node_id: NodeId, dialed: &Result<T, DialError>) {
+        let (mut refusals, mut failures) = (lock(&self.0.refusals), lock(&self.0.failures));
+        if let Err(error) = dialed {
+            refusals.extend(error.refusal().map(|why| (node_id, why)));
+            failures.insert(node_id, error.to_string());
+        } else {
+            refusals.remove(&node_id);
+            failures.remove(&node_id);
         }
     }
 
@@ -204,7 +215,7 @@ impl Dialer {
             connection.met(self.meet(welcome.card, member)?);
             Ok(connection)
         });
-        self.note_refusal(target, &met);
+        self.note_outcome(target, &met);
         met
     }
 
@@ -229,7 +240,7 @@ impl Dialer {
     pub(crate) async fn version_of(&self, target: NodeId, member: &Member, time_max: Duration) -> Option<String> {
         let to = Some((target, member.incarnation));
         let probed = self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await;
-        self.note_refusal(target, &probed);
+        self.note_outcome(target, &probed);
         probed.ok().map(|(_, welcome)| welcome.version)
     }
 

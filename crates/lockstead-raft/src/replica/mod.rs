@@ -215,7 +215,7 @@ impl Replica {
     /// The members that are not healthy as this node sees it, each with the cause. Never blocks.
     #[must_use]
     pub fn unhealthy(&self) -> Vec<UnhealthyMember> {
-        self.vitals.verdict().unhealthy()
+        self.vitals.unhealthy()
     }
 
     /// The members that have an address of a removed member, as far as this node has applied the log.

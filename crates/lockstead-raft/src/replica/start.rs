@@ -234,8 +234,8 @@ fn check_not_moved(node: &Node) -> Result<(), OpenError> {
 }
 
 /// Spawns the tasks that pace heartbeats and elections. Returns the port through which peers reach Raft.
-fn start_consensus(node: &Node) -> RaftHandle {
-    let Node { raft, may_vote, dialer, contacts, .. } = node;
+fn start_consensus(node: &Arc<Node>) -> RaftHandle {
+    let Node { raft, may_vote, dialer, contacts, .. } = &**node;
     let leader_contact = LeaderContact::new();
     let may_vote_task = MayVoteTask {
         may_vote: may_vote.clone(),
@@ -257,7 +257,8 @@ fn start_consensus(node: &Node) -> RaftHandle {
         stand_back: node.stand_back.clone(),
     };
     node.spawn(elections.run());
-    node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone()));
+    let asked = Arc::clone(node);
+    node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone(), move || asked.active_leader().is_some()));
     let (incarnation, start_point) = (node.card.incarnation, node.start_point.clone());
     RaftHandle {
         raft: raft.clone(),

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use lockstead_api::MemberBody;
+use lockstead_api::{MemberBody, UnhealthyMember};
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 
@@ -23,6 +23,24 @@ impl VitalsPoll {
     /// The health of all members.
     pub(crate) fn verdict(&self) -> Verdict {
         self.verdict_on(voters_in_force(&self.node.raft))
+    }
+
+    /// The members that are not healthy. If this node's own dials fail, the message names their error.
+    pub(crate) fn unhealthy(&self) -> Vec<UnhealthyMember> {
+        let error_of = |id| self.node.dialer.failure(id).filter(|_| self.node.contacts.is_lost(id));
+        let verdict = self.verdict();
+        let mut unhealthy = verdict.unhealthy();
+        for member in &mut unhealthy {
+            let error = match verdict.trouble(member.id) {
+                Some(Trouble::Silent | Trouble::NotCalledBy(_)) => error_of(member.id),
+                Some(Trouble::CannotCall(_)) if member.id == self.node.id() => {
+                    verdict.able_voters.iter().copied().find_map(error_of)
+                }
+                _ => None,
+            };
+            member.message.extend(error.map(|error| format!(": {error}")));
+        }
+        unhealthy
     }
 
     /// The health of all members, if these were the voters.
