@@ -194,7 +194,8 @@ impl Replica {
         self.health.is_cut_off()
     }
 
-    /// Whether this node has reached no leader for longer than a failover takes: 5.8 s with the default timeouts.
+    /// Whether this node has reached no leader for longer than a failover takes: 5.8 s with the default timeouts. It is
+    /// false if this node knows that no other has a leader either, so that its clients have nowhere to go.
     #[must_use]
     pub fn has_lost_leader(&self) -> bool {
         self.health.has_lost_leader()

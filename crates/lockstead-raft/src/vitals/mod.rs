@@ -30,7 +30,7 @@ use self::cluster_time::WallClocks;
 use self::narrow::NarrowLinks;
 use self::progress::Progress;
 pub(crate) use self::verdict::{Trouble, Verdict};
-use crate::consensus::{members, silent};
+use crate::consensus::{Voters, are_quorums, members, silent};
 use crate::host::millis;
 use crate::node::Node;
 use crate::peer::{CallLinks, PeerAnswer, PeerCall, Signs, Vitals, lock};
@@ -117,6 +117,24 @@ impl VitalsPoll {
         let leads = metrics.current_leader == Some(me) && self.node.is_active(me);
         let (missed, clocks) = (leads.then(|| silent(&self.node.members(&metrics, Some(me)))), self.clocks());
         Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
+    }
+
+    /// Whether this node knows that the cluster has no leader: every voter has said recently that it doesn't lead, except
+    /// for a minority that none of those can call.
+    pub(crate) fn nobody_leads(&self) -> bool {
+        let (me, (sets, _)) = (self.node.id(), members(&self.node.raft));
+        if self.node.active_leader().is_some() {
+            return false;
+        }
+        let readings = self.readings();
+        let heard: BTreeMap<_, _> = readings.iter().filter(|(_, reading)| self.is_fresh(reading)).collect();
+        let unheard: Voters =
+            sets.iter().flatten().copied().filter(|id| *id != me && !heard.contains_key(id)).collect();
+        let agrees = |reading: &&Reading| {
+            let is_lost = |id| reading.signs.as_ref().is_some_and(|signs| signs.lost.contains_key(id));
+            reading.vitals.missed.is_none() && unheard.iter().all(is_lost)
+        };
+        !heard.is_empty() && heard.values().all(agrees) && !are_quorums(&sets, &unheard)
     }
 
     /// Polls and probes all other members until the future is dropped.
