@@ -13,6 +13,7 @@ use lockstead_api::MemberChange;
 use lockstead_raft::{Replica, sim};
 use tokio::time::timeout;
 
+use crate::faults::Damage;
 use crate::report::{Rule, Topic};
 use crate::tally::Rare;
 use crate::trace::{count, fail, note};
@@ -32,6 +33,8 @@ const SETTLE_MS: u64 = 500;
 const AFTERMATH_MS: u64 = 7_000;
 /// Twice the time after which a sign of bad health counts.
 const NOTICE_MS: u64 = 6_000;
+/// The longest time in which a common fault reaches all machines. After that, its first victim may rightly give way.
+const SPREAD_MS_MAX: u64 = 2_400;
 
 pub(crate) async fn play(world: Rc<World>) {
     within(CHANGE_MS, "the cluster is founded", operator::found(&world)).await;
@@ -39,6 +42,9 @@ pub(crate) async fn play(world: Rc<World>) {
     let workload = Workload::start(&world);
     within(GRANT_MS, "the first lock is granted", workload.probe(&all)).await;
     calm(&world).await;
+    if world.dice.percent(25) {
+        check_common_fault(&world, &workload).await;
+    }
 
     let operator = operator::start(&world);
     faults::storm(&world).await;
@@ -82,6 +88,20 @@ async fn calm(world: &World) {
     world.judge.lock().begin_calm();
     sleep_ms(world.plan.calm_ms).await;
     world.judge.lock().end_calm();
+}
+
+/// A cluster can go on without new connections. If they fail on the leader first and then everywhere, nothing that a node
+/// does about that may stop the grants, or take the leader out of a load balancer for long.
+async fn check_common_fault(world: &World, workload: &Workload) {
+    let Some(leader) = world.leader() else { return };
+    let (mut machines, mut damage): (Vec<_>, _) = (world.numbers().collect(), Damage::default());
+    machines.sort_by_key(|number| *number != leader);
+    damage.fail_dials(world, &machines, world.dice.within(0..=SPREAD_MS_MAX)).await;
+    sleep_ms(NOTICE_MS).await;
+    within(GRANT_MS, "a lock is granted while only new connections fail", workload.probe(&machines)).await;
+    within(GRANT_MS, "the leader is ready while only new connections fail", until_ready(world, leader, None)).await;
+    count(Rare::CommonFault);
+    damage.undo(world);
 }
 
 /// If only a bare majority runs, the cluster must refuse to take the vote of one of them, and go on.

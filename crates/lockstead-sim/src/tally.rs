@@ -38,9 +38,10 @@ pub(crate) enum Rare {
     CancelEndedHold,
     LateCopyRefused,
     PollsJudged,
+    CommonFault,
 }
 
-const NAMED: [(Rare, &str); 33] = [
+const NAMED: [(Rare, &str); 34] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -74,6 +75,7 @@ const NAMED: [(Rare, &str); 33] = [
     (Rare::CancelEndedHold, "a hold ended by a cancel"),
     (Rare::LateCopyRefused, "a copy refused as cancelled"),
     (Rare::PollsJudged, "a grant whose place was checked across polls"),
+    (Rare::CommonFault, "grants while all new connections fail"),
 ];
 
 /// How often each rare path was reached.

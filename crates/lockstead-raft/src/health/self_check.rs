@@ -1,22 +1,25 @@
 //! A node's response to its own bad health: it logs the cause, and leaves leadership to the others.
 //!
 //! Invariants:
-//! 1. A leader gives way only if a quorum without it is able to take over, and answers it now. So it stays if all disks
-//!    are slow.
+//! 1. A leader gives way only if a quorum without it is able to take over, answers it now, and can open connections
+//!    among itself now. So it stays if all disks are slow, or all new connections fail.
 //! 2. To give way is an ordinary end of a term. An entry in flight has an unknown outcome, and no lock ends early.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Health;
 use crate::consensus::{Term, Voters, answering, are_quorums, resign};
-use crate::vitals::{Trouble, Verdict};
+use crate::vitals::{Trouble, Unanswered, Verdict};
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The longest pause before a node gives way again.
 const PAUSE_MAX: Duration = Duration::from_mins(1);
+/// The pause after the others have turned out unable to elect a leader.
+const ASK_AGAIN: Duration = Duration::from_millis(500);
 
 /// The pause after this node has given way. It doubles, so that leaders don't take turns when none does better.
 struct BackOff {
@@ -51,7 +54,7 @@ impl BackOff {
 impl Health {
     /// Runs until the future is dropped.
     pub(crate) async fn keep_checking(self: Arc<Self>) {
-        let (mut logged, mut back_off) = (None, BackOff::new());
+        let (mut logged, mut back_off, mut stayed_at) = (None, BackOff::new(), None::<Instant>);
         loop {
             let (verdict, limit) = (self.vitals.verdict(), self.vitals.sign_limit());
             let (trouble, is_spared) = (self.own_trouble(&verdict), self.is_spared(&verdict));
@@ -61,11 +64,21 @@ impl Health {
             }
             back_off.note_leader(verdict.leader.is_some_and(|leader| verdict.trouble(leader).is_none()), limit);
             // A leader that could not commit may look healthy as soon as it follows, and has the longest log.
-            self.node.stand_back.set(is_spared && (trouble.is_some() || back_off.last.is_some()));
+            let is_doubtful = trouble.is_some() || back_off.last.is_some();
+            // One that can't call the others takes them for silent once it has given way, and itself for needed.
+            let gave_way = back_off.last.is_some_and(|(at, _)| at.elapsed() < self.node.timing.stand_back());
+            self.node.stand_back.set(gave_way || (is_spared && is_doubtful));
             let is_stuck = is_spared && matches!(trouble, Some(Trouble::Disk { .. }));
             self.node.stuck.send_if_modified(|was| std::mem::replace(was, is_stuck) != is_stuck);
-            if back_off.is_over() && self.has_to_give_way(&verdict) && self.give_way(&verdict).await {
-                back_off.begin(limit);
+            let is_due = back_off.is_over() && stayed_at.is_none_or(|at| at.elapsed() >= ASK_AGAIN);
+            if is_due && self.has_to_give_way(&verdict) {
+                if !self.can_be_replaced(&verdict).await {
+                    if stayed_at.replace(Instant::now()).is_none_or(|at| at.elapsed() >= PAUSE_MAX) {
+                        tracing::warn!("this node stays the leader, because the others can't elect one now");
+                    }
+                } else if self.give_way().await {
+                    back_off.begin(limit);
+                }
             }
             sleep(CHECK_EVERY).await;
         }
@@ -87,15 +100,22 @@ impl Health {
         verdict.leader == Some(self.node.id()) && self.own_trouble(verdict).is_some() && self.is_spared(verdict)
     }
 
-    /// Ends this node's term if the able voters answer now, and returns whether it did. A follower whose disk hangs
-    /// answers no heartbeat, so that is better evidence than its last report.
-    async fn give_way(&self, verdict: &Verdict) -> bool {
+    /// Whether the able voters answer now, and reach each other. A follower whose disk hangs answers no heartbeat, so that
+    /// is better evidence than its last report.
+    async fn can_be_replaced(&self, verdict: &Verdict) -> bool {
+        let commits = self.own_trouble(verdict).is_some_and(Trouble::is_of_link);
+        let can_elect =
+            self.vitals.others_can_elect(verdict, if commits { Unanswered::Fails } else { Unanswered::Passes });
+        let enough = |answering: &Voters| are_quorums(&verdict.voters, &(answering & &verdict.able_voters));
+        let (answering, can_elect) =
+            join(answering(&self.node.raft, self.node.timing.answer(), enough), can_elect).await;
+        enough(&answering) && can_elect
+    }
+
+    /// Ends this node's term if it still has to, and returns whether it did.
+    async fn give_way(&self) -> bool {
         let (raft, time_max) = (&self.node.raft, self.node.timing.answer());
         let Some(term) = Term::current(raft) else { return false };
-        let enough = |answering: &Voters| are_quorums(&verdict.voters, &(answering & &verdict.able_voters));
-        if !enough(&answering(raft, time_max, enough).await) {
-            return false;
-        }
         // The entry may have committed meanwhile.
         let verdict = self.vitals.verdict();
         let Some(trouble) = self.own_trouble(&verdict).filter(|_| self.has_to_give_way(&verdict)) else { return false };

@@ -69,6 +69,8 @@ pub(crate) enum PeerCall {
     },
     /// As `Lock2`, for a request with fields that the released bytes have no room for.
     Lock4(Caller, Op, Vec<OpExtra>),
+    /// Asks a node to open a new connection to this member.
+    Dial(NodeId),
 }
 
 /// A field of a request, from level 4 on.
@@ -114,6 +116,7 @@ impl PeerCall {
             Self::Lock2(_, op) => op.level().max(Level::TWO),
             Self::Signs | Self::History { .. } => Level::THREE,
             Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
+            Self::Dial(_) => Level::FOUR,
         }
     }
 
@@ -178,6 +181,11 @@ pub(crate) enum PeerAnswer {
     Signs(Signs),
     /// A part of the node's history, which is empty after the last. `None` if the history doesn't reach far enough yet.
     History(Option<Vec<u8>>),
+    /// The node has dialed the member.
+    Dialed {
+        /// Whether that member answered.
+        answers: bool,
+    },
 }
 
 impl PeerAnswer {

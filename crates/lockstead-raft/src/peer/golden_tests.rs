@@ -247,6 +247,7 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Vitals, "09");
     check_call(PeerCall::Signs, "0b");
     check_call(PeerCall::History { upto: 1, offset: 2 }, "0c 01 02");
+    check_call(PeerCall::Dial(2), "0e 02");
 }
 
 #[test]
@@ -412,6 +413,7 @@ fn answers_lie_in_these_bytes() {
         super::Signs { up_ms: 1, unsynced_ms: 2, uncommitted_ms: 3, applied: 4, start_point: 5, lost, narrow, doubt };
     check(PeerAnswer::Signs(signs), &format!("0f 01 02 03 04 05 01 06 07 01 08 09 01 {TEXT}"));
     check(PeerAnswer::History(Some(vec![7])), "10 01 01 07");
+    check(PeerAnswer::Dialed { answers: true }, "11 01");
     check_equal(&LinkAnswer::Withdrawn { number: 6 }, "01 06");
     check_equal(&LinkAnswer::Pong, "02");
 }

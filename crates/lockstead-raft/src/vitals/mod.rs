@@ -1,6 +1,7 @@
 //! The members' vitals: their wall clocks, their sync times, and the members that don't answer the leader.
 //!
-//! This file polls every other member for its vitals. `cluster_time` computes the median of the clocks.
+//! This file polls every other member for its vitals. `cluster_time` computes the median of the clocks, `facts` and
+//! `verdict` judge health, and `reach` checks that an election can succeed.
 //!
 //! A node advances each clock reading by its own elapsed time. So a reading still counts while its member is down, and
 //! a step of this node's own wall clock is outvoted at once.
@@ -9,6 +10,7 @@ mod cluster_time;
 mod facts;
 mod narrow;
 mod progress;
+mod reach;
 mod verdict;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +31,7 @@ use tokio::time::sleep;
 use self::cluster_time::WallClocks;
 use self::narrow::NarrowLinks;
 use self::progress::Progress;
+pub(crate) use self::reach::Unanswered;
 pub(crate) use self::verdict::{Trouble, Verdict};
 use crate::consensus::{Voters, are_quorums, members, silent};
 use crate::host::millis;

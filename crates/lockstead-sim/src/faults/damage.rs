@@ -101,6 +101,18 @@ impl Damage {
         format!("HalfBreak: m{victim} {how}")
     }
 
+    /// Makes the new connections of some machines fail, while the old ones live. It begins with the first machine, and
+    /// reaches the others after `spread_ms`.
+    pub(crate) async fn fail_dials(&mut self, world: &World, machines: &[usize], spread_ms: u64) {
+        let all: Vec<_> = world.numbers().collect();
+        let property: Property =
+            if world.dice.percent(50) { |link| &mut link.dropped_dials } else { |link| &mut link.failed_dials };
+        note(Topic::Cluster, format!("fault: the new connections of {machines:?} fail within {spread_ms} ms"));
+        self.change(world, links(&machines[..1], &all), property, 1);
+        sleep_ms(spread_ms).await;
+        self.change(world, links(&machines[1..], &all), property, 1);
+    }
+
     /// Cuts a machine off, and delivers the answers that were under way to it much later, one machine after the other.
     /// Nobody can call it, so it does not learn of a new leader.
     pub(super) async fn delay_answers(&mut self, world: &World, victim: usize, others: &[usize]) {

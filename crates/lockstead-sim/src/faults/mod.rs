@@ -55,10 +55,12 @@ pub(crate) enum Fault {
     CutAfterVote,
     /// The power of a machine fails as it has written a snapshot.
     CutAfterSnapshot,
+    /// The new connections of the victim fail, and perhaps those of all others. See [`Damage::fail_dials`].
+    FailDials,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 20] = [
+    pub(crate) const ALL: [Self; 21] = [
         Self::Kill,
         Self::PowerCut,
         Self::Blackout,
@@ -79,6 +81,7 @@ impl Fault {
         Self::LoseQuorum,
         Self::CutAfterVote,
         Self::CutAfterSnapshot,
+        Self::FailDials,
     ];
 }
 
@@ -142,6 +145,10 @@ async fn strike(world: Rc<World>, fault: Fault) {
             what = format!("ThinLinks to m{victim}: {kib_ms} ms for each KiB");
         }
         Fault::LateAnswers => damage.delay_answers(world, victim, &others).await,
+        Fault::FailDials => {
+            let machines = if dice.percent(50) { vec![victim] } else { [&[victim], &others[..]].concat() };
+            damage.fail_dials(world, &machines, dice.magnitude(1..=4_000)).await;
+        }
         Fault::LoseQuorum => what = damage.kill_quorum(world, victim),
         Fault::CutAfterVote => {
             damage.isolate(world, victim);

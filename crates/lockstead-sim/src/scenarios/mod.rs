@@ -4,6 +4,7 @@
 //! Nodes are named by their machines, and all times are true milliseconds.
 
 mod clocks;
+mod common_faults;
 mod elections;
 mod failovers;
 mod founding;

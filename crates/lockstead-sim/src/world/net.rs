@@ -37,6 +37,10 @@ pub(crate) struct Link {
     pub(crate) delay_ms: u64,
     /// Firewalls that drop the packets of connections opened in this direction, but no responses to others.
     pub(crate) firewalls: u64,
+    /// Faults that drop the first packet of new connections in this direction, as a full connection table does.
+    pub(crate) dropped_dials: u64,
+    /// Faults that fail new connections in this direction at once, as a lack of descriptors does.
+    pub(crate) failed_dials: u64,
     /// Faults that hold back the responses which go in this direction. Connections open, and calls arrive.
     pub(crate) mutes: u64,
     /// Wrong MTUs. A large write never arrives, and neither does anything after it on its connection.
@@ -194,11 +198,13 @@ impl State {
             return None;
         }
         let is_large = matches!(packet, Packet::Data(bytes) if bytes.len() > NARROW_BYTES);
+        let is_dial = matches!(packet, Packet::Connect(_));
         let is_dialer = end.is_multiple_of(2);
         let is_response = !is_dialer && matches!(packet, Packet::Data(_));
         let is_cut = self.link(end).is_some_and(|link| {
             link.cuts > 0
                 || (link.firewalls > 0 && is_dialer)
+                || (link.dropped_dials > 0 && is_dial)
                 || (link.mutes > 0 && is_response)
                 || (link.narrows > 0 && is_large)
         });
@@ -257,6 +263,9 @@ impl Network for Card {
             let (machine, port) = super::parse_address(address).ok_or(io::ErrorKind::NotFound)?;
             let end = {
                 let mut state = self.net.state();
+                if state.links.get(&(self.machine, machine)).is_some_and(|link| link.failed_dials > 0) {
+                    return Err(io::Error::other("no new connections"));
+                }
                 let end = state.ends.len();
                 state.ends.push(End { machine: self.machine, ..End::default() });
                 state.ends.push(End { machine, is_closed: true, ..End::default() });
