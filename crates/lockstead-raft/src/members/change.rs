@@ -188,7 +188,7 @@ impl Members {
         member(&self.node.raft, id).map(drop).ok_or(PeerAnswer::Refused(MemberRefusal::UnknownNode(id)))
     }
 
-    async fn check_caught_up(&self, id: NodeId, request: &MemberRequest, ends: Instant) -> Step<()> {
+    pub(super) async fn check_caught_up(&self, id: NodeId, request: &MemberRequest, ends: Instant) -> Step<()> {
         self.check_member(id)?;
         if coming_voters(&self.node.raft).contains(&id) {
             return Ok(());

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_api::{MemberChange, MemberError, MemberRefusal, MemberRequest};
+use lockstead_api::MemberRefusal;
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep, timeout};
@@ -22,18 +22,13 @@ use crate::node::Leader;
 use crate::peer::{DialError, PeerAnswer, PeerCall, RefusedWhy};
 use crate::store::Machine;
 use crate::types::Member;
-use crate::vitals::Trouble;
 
 /// The timeout of one call to a member.
-const CALL_TIME_MAX: Duration = Duration::from_secs(7);
+pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(7);
 /// The timeout of each wait during an attempt to join, such as the wait to catch up.
 const TRY_TIME_MAX: Duration = Duration::from_mins(1);
-/// The time for which the leader waits for a learner to catch up with the log as it was at the request.
-const CATCH_UP_WAIT_MS: u64 = 2_000;
 /// The pause before this start is announced to the leader again.
 const TELL_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// If the cluster has this many voters, a node does not ask for its own promotion. An operator decides.
-const VOTERS_MAX: usize = 7;
 
 impl Members {
     /// Makes one attempt to be added and, as a voter, to be promoted.
@@ -103,51 +98,8 @@ impl Members {
 
     async fn become_voter(&self) -> Result<(), JoinError> {
         self.wait_until("catch up", || self.node.machine.with(Machine::is_complete)).await?;
-        if let Some(why) = self.why_no_vote_yet().await {
-            return Err(JoinError::NotYet(why));
-        }
-        let request = MemberRequest {
-            change: MemberChange::Promote { id: self.node.id() },
-            if_match: None,
-            wait_ms: CATCH_UP_WAIT_MS,
-            force: None,
-        };
-        match self.change_members(request).await {
-            Ok(_) => self.wait_until("vote", || self.node.is_voter()).await,
-            Err(MemberError::Refused(why)) => Err(refused(why)),
-            Err(why) => Err(JoinError::NotYet(why.to_string())),
-        }
-    }
-
-    /// Returns the reason why this node should not ask for its promotion yet. Adding a voter while another is silent
-    /// or not healthy would make the cluster tolerate fewer failures, not more.
-    async fn why_no_vote_yet(&self) -> Option<String> {
-        let voters: Vec<(NodeId, Member)> = {
-            let metrics = self.node.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            let membership = metrics.membership_config.membership();
-            let others = membership.voter_ids().filter(|id| *id != self.node.id());
-            others.filter_map(|id| Some((id, membership.get_node(&id)?.clone()))).collect()
-        };
-        let me = self.node.id();
-        if voters.len() >= VOTERS_MAX {
-            return Some(format!("{VOTERS_MAX} nodes vote already: lockstead member promote {me} makes it one more"));
-        }
-        let asking =
-            voters.iter().map(async |(id, member)| (*id, &member.peer, self.node.dialer.is_there(*id, member).await));
-        let silent = futures::future::join_all(asking).await.into_iter().find(|(.., is_there)| !is_there);
-        if let Some((id, peer, _)) = silent {
-            return Some(format!(
-                "it has no vote as long as node {id} does not answer at {peer}: if that one is gone for good, remove it \
-                 with lockstead member remove {id}"
-            ));
-        }
-        let verdict = self.vitals.verdict();
-        // Founders catch up side by side, and need not wait for each other.
-        let lasts = |trouble: &&Trouble| !matches!(trouble, Trouble::CatchingUp | Trouble::Silent);
-        let (id, trouble) = voters.iter().find_map(|(id, _)| Some((*id, verdict.trouble(*id).filter(lasts)?)))?;
-        let why = self.not_healthy(id, trouble);
-        Some(format!("it has no vote as long as {why}. Repair that node, or run lockstead member remove {id}"))
+        self.ask_for_vote().await?;
+        self.wait_until("vote", || self.node.is_voter()).await
     }
 
     async fn wait_until(&self, what: &str, reached: impl Fn() -> bool) -> Result<(), JoinError> {
@@ -235,7 +187,7 @@ impl Members {
 }
 
 /// Translates a refusal into a [`JoinError`]. Only a reused id is final: time or an operator may resolve the others.
-fn refused(why: MemberRefusal) -> JoinError {
+pub(super) fn refused(why: MemberRefusal) -> JoinError {
     match why {
         MemberRefusal::NodeIdReused(text) => JoinError::Refused(text),
         why => JoinError::NotYet(why.to_string()),

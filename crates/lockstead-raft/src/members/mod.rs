@@ -8,6 +8,7 @@
 //! - `handover` transfers leadership.
 //! - `finish` completes a joint membership that a former leader left behind.
 //! - `join` lets a node ask for its own addition and promotion, and records each of its starts.
+//! - `promotion` decides whether a node that asks for its vote gets it.
 //! - `replace` removes a lost member whose addresses a newcomer has taken.
 //! - `upgrade` raises the cluster's level.
 //!
@@ -30,6 +31,8 @@ mod healthy;
 mod join;
 mod newcomer;
 mod plan;
+mod preference;
+mod promotion;
 mod replace;
 mod request;
 mod upgrade;

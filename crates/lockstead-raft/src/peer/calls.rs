@@ -71,6 +71,8 @@ pub(crate) enum PeerCall {
     Lock4(Caller, Op, Vec<OpExtra>),
     /// Asks a node to open a new connection to this member.
     Dial(NodeId),
+    /// Asks the leader for the vote of a newcomer. Unlike an operator, that gets it only while all voters are healthy.
+    Promote(NodeId),
 }
 
 /// A field of a request, from level 4 on.
@@ -116,7 +118,7 @@ impl PeerCall {
             Self::Lock2(_, op) => op.level().max(Level::TWO),
             Self::Signs | Self::History { .. } => Level::THREE,
             Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
-            Self::Dial(_) => Level::FOUR,
+            Self::Dial(_) | Self::Promote(_) => Level::FOUR,
         }
     }
 

@@ -248,6 +248,7 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Signs, "0b");
     check_call(PeerCall::History { upto: 1, offset: 2 }, "0c 01 02");
     check_call(PeerCall::Dial(2), "0e 02");
+    check_call(PeerCall::Promote(2), "0f 02");
 }
 
 #[test]

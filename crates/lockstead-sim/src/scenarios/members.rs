@@ -98,6 +98,20 @@ fn a_new_node_joins_although_a_power_cut_has_taken_its_addition() {
 }
 
 #[test]
+fn a_newcomer_gets_no_vote_beside_a_voter_that_only_the_leader_knows_to_be_unhealthy() {
+    play(Plan::plain(3), async |stage| {
+        let (_, [first, second]) = stage.leader_and_followers();
+        let blocked = stage.block_calls(&[stage.leader(), first], &[second]);
+        sleep_ms(5_000).await;
+        operator::install(&stage.world, 4, Start::Join(JoinAs::Voter));
+        sleep_ms(10_000).await;
+        assert!(!stage.is_voter(4));
+        stage.heal(blocked);
+        stage.until("the newcomer votes", 15_000, || stage.is_voter(4)).await;
+    });
+}
+
+#[test]
 fn a_change_that_would_lose_the_quorum_is_refused() {
     play(Plan::plain(3), async |stage| {
         let (leader, followers) = (stage.leader(), stage.followers());
