@@ -265,6 +265,7 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
         history_bytes: options.history_bytes,
         logged_prefixes: options.logged_prefixes(),
         replaces_lost: options.replace_lost,
+        leader_priority: options.leader_priority,
         tls,
     }
 }

@@ -1,6 +1,6 @@
-//! A held lock outlives dead nodes.
+//! A held lock outlives dead nodes, and changes of the leader.
 
-use crate::harness::clock::secs;
+use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::Cluster;
 use crate::harness::gather::{client, done};
 use crate::harness::history::History;
@@ -44,4 +44,15 @@ fn a_held_lock_outlives_the_kill_of_all_nodes() {
     insist(&apis, secs(5), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
     insist(&apis, secs(5), |api| api.release("L", &held.token)).must_be_ok();
     assert!(acquire_at_last(&apis, "L", secs(5), secs(15)).fence > held.fence);
+}
+
+#[test]
+fn a_held_lock_goes_along_to_a_voter_that_restarts_with_a_higher_priority() {
+    let mut cluster = Cluster::start(3);
+    let (leader, [_, preferred]) = cluster.leader_and_others();
+    let held = take(&cluster.api(leader), "L", secs(120));
+    cluster.node(preferred).add_args(&["--leader-priority=2".to_owned()]);
+    cluster.kill_and_restart(preferred);
+    eventually("it leads", secs(60), || cluster.api(leader).role_of(preferred).filter(|role| role == "leader"));
+    insist(&cluster.apis(), secs(10), |api| api.renew("L", &held.token, 5_000)).must_be_ok();
 }

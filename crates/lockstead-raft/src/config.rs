@@ -8,6 +8,9 @@ use lockstead_core::NodeId;
 
 use crate::tls::Tls;
 
+/// The default of [`ReplicaConfig::leader_priority`]. It is above zero, so that one node can be put behind the others.
+pub const LEADER_PRIORITY_DEFAULT: u64 = 1;
+
 /// How a node takes part after joining.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinAs {
@@ -61,6 +64,8 @@ pub struct ReplicaConfig {
     pub tls: Option<Tls>,
     /// As the leader, it removes a member that has been silent for 30 s when a new node with its addresses asks to join.
     pub replaces_lost: bool,
+    /// Of the healthy voters, one with the highest priority leads (1).
+    pub leader_priority: u64,
 }
 
 impl ReplicaConfig {

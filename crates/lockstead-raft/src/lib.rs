@@ -37,7 +37,7 @@ pub use compat::{
     AddressKind, BootstrapError, ClusterView, MemberChange, MemberError, MemberRefusal, MemberReply, MemberRequest,
     MemberView, MembershipId, SnapshotTaken, SnapshotView, ToGo,
 };
-pub use config::{JoinAs, ReplicaConfig};
+pub use config::{JoinAs, LEADER_PRIORITY_DEFAULT, ReplicaConfig};
 pub use error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
 pub use feed::{Cursor, Feed, HistoryView, Seen};
 pub use host::wall_time;

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use lockstead_raft::ReplicaConfig;
 use lockstead_raft::sim::Bounds;
+use lockstead_raft::{LEADER_PRIORITY_DEFAULT, ReplicaConfig};
 
 use crate::dice::Dice;
 use crate::faults::Fault;
 use crate::workload::Kind;
-use crate::world::Node;
+use crate::world::{Node, machine_of};
 
 /// A machine's number is the last digit of its nodes' ids, so there are at most nine.
 const SPARE_MACHINES: usize = 2;
@@ -58,6 +58,8 @@ pub(crate) struct Plan {
     pub(crate) snapshot_entries: u64,
     pub(crate) snapshot_bytes: u64,
     pub(crate) tail_bytes_max: u64,
+    /// The `--leader-priority` on each machine, from the first. The others have the default.
+    pub(crate) priorities: Vec<u64>,
 }
 
 impl Plan {
@@ -89,6 +91,7 @@ impl Plan {
             snapshot_entries: 100_000,
             snapshot_bytes: 4 << 20,
             tail_bytes_max: 64 << 20,
+            priorities: Vec::new(),
         }
     }
 
@@ -119,6 +122,7 @@ impl Plan {
             snapshot_entries: dice.pick(&[8, 64, plain.snapshot_entries]),
             snapshot_bytes: dice.pick(&[1 << 10, 16 << 10, plain.snapshot_bytes]),
             tail_bytes_max: dice.pick(&[1 << 10, 8 << 10, plain.tail_bytes_max]),
+            priorities: (0..dice.pick(&[0, 0, 9])).map(|_| dice.within(0..=2)).collect(),
             ..plain
         };
         if dice.percent(50) { sparse.crowded(dice) } else { sparse }
@@ -183,6 +187,7 @@ impl Plan {
             logged_prefixes: Vec::new(),
             tls: None,
             replaces_lost: false,
+            leader_priority: self.priorities.get(machine_of(node.id) - 1).copied().unwrap_or(LEADER_PRIORITY_DEFAULT),
         }
     }
 }
@@ -216,6 +221,9 @@ impl fmt::Display for Plan {
         write!(f, "{nodes} nodes, {clients} clients, latency {latency_ms} ms, syncs {sync_ms} ms")?;
         write!(f, ", {stall_percent} % stalls, --election-ms {election_ms}, --snapshot-entries {snapshot_entries}")?;
         write!(f, "{}", if self.drifts { ", drifting clocks" } else { "" })?;
+        if !self.priorities.is_empty() {
+            write!(f, ", priorities {:?}", self.priorities)?;
+        }
         if self.bounds != Bounds::default() {
             write!(f, "\n{:?}", self.bounds)?;
         }

@@ -42,7 +42,8 @@ pub(crate) async fn play(world: Rc<World>) {
     let workload = Workload::start(&world);
     within(GRANT_MS, "the first lock is granted", workload.probe(&all)).await;
     calm(&world).await;
-    if world.dice.percent(25) {
+    // A handover to a preferred voter may be under way when the fault begins.
+    if world.plan.priorities.is_empty() && world.dice.percent(25) {
         check_common_fault(&world, &workload).await;
     }
 

@@ -17,6 +17,7 @@ use lockstead_client::api::is_every_address;
 use lockstead_core::history::HISTORY_BYTES_DEFAULT;
 use lockstead_core::jobs::JOBS_MAX_DEFAULT;
 use lockstead_core::name::NAME_BYTES_MAX;
+use lockstead_raft::LEADER_PRIORITY_DEFAULT;
 use toml::{Table, Value};
 
 use crate::options::{duration, member_address, node_id};
@@ -95,6 +96,10 @@ pub(crate) struct ServeOptions {
     /// nodes. It can be changed at any restart [default: the page shows the node's address].
     #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     pub(crate) cluster_name: Option<String>,
+    /// Of the healthy voters, one with the highest priority leads. Give 0 to a node that should lead only while no other
+    /// can.
+    #[arg(long, value_name = "N", default_value_t = LEADER_PRIORITY_DEFAULT, value_parser = integer_in(0..=1_000))]
+    pub(crate) leader_priority: u64,
     /// Read options from this TOML file. Their names have underscores there: `election_ms = 300`.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,

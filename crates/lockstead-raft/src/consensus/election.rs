@@ -8,6 +8,7 @@
 //! 1. Only the moment of an election changes. Every campaign begins with a pre-vote, and openraft checks votes and logs.
 //! 2. A follower may end its leader's lease early. So reads must use `ReadIndex`, and never rely on that lease.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep};
 use super::contact::Contacts;
 use super::leader_contact::LeaderContact;
 use super::may_vote::MayVote;
+use super::priority::Priorities;
 use super::raft::{Raft, member};
 use super::start_point::StartPoint;
 use super::timing::Timing;
@@ -46,6 +48,7 @@ pub(crate) struct Elections {
     pub(crate) sync_time: Recent,
     pub(crate) start_point: StartPoint,
     pub(crate) stand_back: StandBack,
+    pub(crate) priorities: Priorities,
 }
 
 /// Whether this node leaves elections to the other voters. It still campaigns now and then, because it may be needed
@@ -58,7 +61,7 @@ impl StandBack {
         self.0.store(stands_back, Ordering::SeqCst);
     }
 
-    fn get(&self) -> bool {
+    pub(crate) fn get(&self) -> bool {
         self.0.load(Ordering::SeqCst)
     }
 }
@@ -140,12 +143,13 @@ impl Elections {
     }
 
     /// Returns this node's position in the order of campaigns, from 0, and the number of voters. Voters campaign in the
-    /// order of their ids, except that the previous leader goes last.
+    /// order of their priorities and then their ids, except that the previous leader goes last.
     ///
     /// A node campaigns until the loss of its vote is committed. It comes after all voters, since they leave it no turn.
     fn campaign_position(&self, vote: &Vote) -> (u32, u32) {
         let is_voter = |id: NodeId| self.raft.voter_ids().any(|voter| voter == id);
-        let order = |id: NodeId| (!is_voter(id), vote.committed && id == vote.leader_id.voted_for, id);
+        let has_led = |id: NodeId| vote.committed && id == vote.leader_id.voted_for;
+        let order = |id: NodeId| (!is_voter(id), has_led(id), Reverse(self.priorities.of(id)), id);
         let own = order(*self.raft.node_id());
         self.raft.voter_ids().fold((0, 0), |(position, all), id| (position + u32::from(order(id) < own), all + 1))
     }

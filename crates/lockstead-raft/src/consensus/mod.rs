@@ -4,6 +4,7 @@
 //! - `port` passes Raft's messages from other nodes to openraft.
 //! - `timing` derives the timeouts between nodes from `--election-ms`.
 //! - `election` sends heartbeats and starts elections.
+//! - `priority` keeps the members' `--leader-priority`.
 //! - `pause` pauses the heartbeats of a leader without a quorum.
 //! - `leader_contact` measures how long the leader has been silent.
 //! - `contact` probes the other members, and logs when one is lost or back.
@@ -20,6 +21,7 @@ mod leader_contact;
 mod may_vote;
 mod pause;
 mod port;
+mod priority;
 mod quorum;
 mod raft;
 mod start_point;
@@ -32,6 +34,7 @@ pub(crate) use leader_contact::LeaderContact;
 pub(crate) use may_vote::{MayVote, MayVoteTask};
 pub(crate) use pause::heartbeat_pause;
 pub(crate) use port::RaftHandle;
+pub(crate) use priority::Priorities;
 pub(crate) use quorum::{Voters, answering, are_quorums, coming_voters, voters_in_force, warning_about};
 pub(crate) use raft::{Raft, has_members, last_quorum_ack, member, membership_id, raft_config, start_raft};
 pub(crate) use start_point::StartPoint;

@@ -63,7 +63,7 @@ impl Members {
         let wait_ends = Instant::now() + Duration::from_millis(request.wait_ms);
         let mut newcomer = None;
         match &request.change {
-            MemberChange::Lead { to } => return self.lead(request, *to, ends).await,
+            MemberChange::Lead { to } => return self.lead(request, *to, term, ends).await,
             MemberChange::EndHoldOff => return self.end_hold_off(request, term, ends).await,
             MemberChange::Add { id, peer, api } => {
                 if member(&self.node.raft, *id).is_none() {
@@ -95,9 +95,17 @@ impl Members {
         Ok(self.reply(changed, to_go))
     }
 
-    /// Hands over leadership. Success is reported by the node that took the request, once it sees the new leader.
-    async fn lead(&self, request: &MemberRequest, to: Option<NodeId>, ends: Instant) -> Step<MemberAnswer> {
+    /// Hands over leadership. Success is reported by the node that took the request, once it sees the new leader. It
+    /// repeats the request to that leader, which so learns that it was chosen.
+    async fn lead(
+        &self,
+        request: &MemberRequest,
+        to: Option<NodeId>,
+        term: &Term,
+        ends: Instant,
+    ) -> Step<MemberAnswer> {
         if to == Some(self.node.id()) {
+            self.note_operators_choice(term);
             return Ok(self.reply(false, None));
         }
         self.check_match(request)?;

@@ -45,7 +45,8 @@ impl Members {
         }
     }
 
-    /// Picks the voter with the longest log among the other voters that answer, are healthy and are ready to lead.
+    /// Picks the voter with the highest priority, and then the longest log, among the other voters that answer, are
+    /// healthy and are ready to lead.
     pub(super) async fn best_successor(&self) -> Result<NodeId, MemberRefusal> {
         let me = self.node.id();
         let voters = coming_voters(&self.node.raft);
@@ -61,7 +62,7 @@ impl Members {
             )
             .await;
         candidates.retain(|id| verdict.trouble(*id).is_none());
-        candidates.sort_by_key(|id| self.matched(*id));
+        candidates.sort_by_key(|id| (self.node.priorities.of(*id), self.matched(*id)));
         while let Some(candidate) = candidates.pop() {
             if self.can_lead(candidate).await {
                 return Ok(candidate);

@@ -6,6 +6,7 @@
 //! - `healthy` checks that enough voters answer now and are healthy.
 //! - `newcomer` checks the node at an address before a member is added or moved there.
 //! - `handover` transfers leadership.
+//! - `preference` returns leadership to a voter with a higher priority.
 //! - `finish` completes a joint membership that a former leader left behind.
 //! - `join` lets a node ask for its own addition and promotion, and records each of its starts.
 //! - `promotion` decides whether a node that asks for its vote gets it.
@@ -38,6 +39,7 @@ mod request;
 mod upgrade;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use tokio::sync::Mutex;
 
@@ -53,6 +55,8 @@ pub(crate) struct Members {
     requests: Arc<Requests>,
     /// The lock that is held during a change or an upgrade, because openraft takes one membership change at a time.
     turn: Arc<Mutex<()>>,
+    /// The last term in which an operator has asked for this node as the leader.
+    chosen_in_term: AtomicU64,
 }
 
 impl Members {
@@ -62,6 +66,6 @@ impl Members {
         leader: Arc<LocalLeader>,
         requests: Arc<Requests>,
     ) -> Self {
-        Self { node, vitals, leader, requests, turn: Arc::default() }
+        Self { node, vitals, leader, requests, turn: Arc::default(), chosen_in_term: AtomicU64::new(0) }
     }
 }

@@ -116,6 +116,12 @@ impl Members {
 
     /// Answers a request for any other leader with success, because another node leads now.
     async fn reply_with_new_leader(&self, leader: &Leader, ends: Instant) -> Result<MemberAnswer, MemberError> {
+        // Otherwise it would hand leadership back to a voter with a higher priority.
+        let change = MemberChange::Lead { to: Some(leader.id) };
+        let choice = MemberRequest { change, if_match: None, wait_ms: 0, force: None };
+        let told =
+            self.node.ask(leader, PeerCall::Change(choice.clone()), ends, |time_left| self.change(choice, time_left));
+        let _may_have_lost_its_term = told.await;
         self.until_shown(leader.id, ends).await?;
         let membership = self.membership_id();
         Ok(MemberAnswer { membership, changed: true, leader: leader.id, to_go: None, warning: None })

@@ -20,7 +20,7 @@ pub(crate) use self::data_dir::{DataDir, open_log};
 pub(crate) use self::leaders::Leader;
 pub use self::leaders::LeaderView;
 use crate::config::ReplicaConfig;
-use crate::consensus::{Contacts, MayVote, Raft, StandBack, StartPoint, Timing, has_members};
+use crate::consensus::{Contacts, MayVote, Priorities, Raft, StandBack, StartPoint, Timing, has_members};
 use crate::error::{StopReason, stop};
 use crate::host::{Host, LocalClock};
 use crate::identity::{Identity, SetClusterError};
@@ -45,6 +45,7 @@ pub(crate) struct Node {
     pub(crate) contacts: Contacts,
     pub(crate) start_point: StartPoint,
     pub(crate) stand_back: StandBack,
+    pub(crate) priorities: Priorities,
     /// Whether this node's disk hangs while the others can do without it. It then neither sees its own term end nor
     /// learns of the next leader, so requests must not wait here for either.
     pub(crate) stuck: watch::Sender<bool>,

@@ -73,6 +73,8 @@ pub(crate) enum PeerCall {
     Dial(NodeId),
     /// Asks the leader for the vote of a newcomer. Unlike an operator, that gets it only while all voters are healthy.
     Promote(NodeId),
+    /// Asks a node how much it should lead.
+    Standing,
 }
 
 /// A field of a request, from level 4 on.
@@ -118,7 +120,7 @@ impl PeerCall {
             Self::Lock2(_, op) => op.level().max(Level::TWO),
             Self::Signs | Self::History { .. } => Level::THREE,
             Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
-            Self::Dial(_) | Self::Promote(_) => Level::FOUR,
+            Self::Dial(_) | Self::Promote(_) | Self::Standing => Level::FOUR,
         }
     }
 
@@ -188,6 +190,8 @@ pub(crate) enum PeerAnswer {
         /// Whether that member answered.
         answers: bool,
     },
+    /// How much the node should lead.
+    Standing(Standing),
 }
 
 impl PeerAnswer {
@@ -226,6 +230,15 @@ pub(crate) struct Fitness {
     pub(crate) complete: bool,
     /// It may vote and stand for election: a peer has accepted its start, and none doubts its identity.
     pub(crate) votes: bool,
+}
+
+/// A node's report on how much it should lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Standing {
+    /// Its `--leader-priority`.
+    pub(crate) priority: u64,
+    /// It neither stops, nor leaves elections to the others because of its health.
+    pub(crate) is_willing: bool,
 }
 
 /// A node's wall clock and health.

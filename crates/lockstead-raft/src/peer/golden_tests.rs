@@ -249,6 +249,7 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::History { upto: 1, offset: 2 }, "0c 01 02");
     check_call(PeerCall::Dial(2), "0e 02");
     check_call(PeerCall::Promote(2), "0f 02");
+    check_call(PeerCall::Standing, "10");
 }
 
 #[test]
@@ -415,6 +416,7 @@ fn answers_lie_in_these_bytes() {
     check(PeerAnswer::Signs(signs), &format!("0f 01 02 03 04 05 01 06 07 01 08 09 01 {TEXT}"));
     check(PeerAnswer::History(Some(vec![7])), "10 01 01 07");
     check(PeerAnswer::Dialed { answers: true }, "11 01");
+    check(PeerAnswer::Standing(super::Standing { priority: 5, is_willing: true }), "12 05 01");
     check_equal(&LinkAnswer::Withdrawn { number: 6 }, "01 06");
     check_equal(&LinkAnswer::Pong, "02");
 }

@@ -348,7 +348,7 @@ impl Replica {
 
     // ---- stopping
 
-    /// Hands leadership to the voter with the longest log, if this node leads and another voter can take over. Then
+    /// Hands leadership to the best successor, if this node leads and another voter can take over. Then
     /// fails the requests that still wait here with [`SubmitError::NoLeader`]. Takes at most `time_max`.
     pub async fn hand_over(&self, time_max: Duration) {
         self.members.step_down(time_max).await;

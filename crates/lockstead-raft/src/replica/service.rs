@@ -88,6 +88,7 @@ impl PeerService for Arc<Replica> {
             }
             PeerCall::Vitals => PeerAnswer::Vitals(self.own_vitals()),
             PeerCall::Signs => PeerAnswer::Signs(self.vitals.own_signs()),
+            PeerCall::Standing => PeerAnswer::Standing(self.vitals.own_standing()),
             PeerCall::Dial(node_id) => PeerAnswer::Dialed { answers: self.vitals.dial(node_id).await },
             PeerCall::Promote(node_id) => self.members.promote(node_id, time_left).await,
             PeerCall::History { upto, offset } => PeerAnswer::History(self.archive.part(upto, offset).await),

@@ -16,8 +16,8 @@ use crate::archive::{self, Archive};
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
-    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, StandBack, StartPoint, Timing,
-    heartbeat_pause, member, raft_config, start_raft,
+    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Priorities, Raft, RaftHandle, StandBack, StartPoint,
+    Timing, heartbeat_pause, member, raft_config, start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::feed::LockLog;
@@ -138,6 +138,7 @@ impl Replica {
         node.spawn(self.archive.clone().keep_saving());
         node.spawn(self.archive.clone().keep_filling_gaps());
         node.spawn(self.members.clone().finish_joint_changes());
+        node.spawn(self.members.clone().keep_preferring());
         node.spawn(self.members.clone().announce_start());
         node.spawn(self.members.clone().note_membership());
         node.spawn(self.health.clone().keep_probing());
@@ -189,6 +190,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         contacts: Contacts::default(),
         start_point: StartPoint::default(),
         stand_back: StandBack::default(),
+        priorities: Priorities::new(card.node_id, config.leader_priority),
         stuck: watch::Sender::new(false),
         draining: CancellationToken::new(),
         host,
@@ -255,6 +257,7 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
         sync_time: node.metrics.store.sync_time.clone(),
         start_point: node.start_point.clone(),
         stand_back: node.stand_back.clone(),
+        priorities: node.priorities.clone(),
     };
     node.spawn(elections.run());
     let asked = Arc::clone(node);

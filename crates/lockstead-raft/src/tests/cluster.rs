@@ -231,6 +231,7 @@ pub(super) fn config(node_id: NodeId, port: u16, data_dir: PathBuf, limits: LogL
         history_bytes: 1 << 20,
         logged_prefixes: Vec::new(),
         replaces_lost: false,
+        leader_priority: crate::LEADER_PRIORITY_DEFAULT,
     }
 }
 

@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use futures::future::join;
+use futures::future::{join, join3};
 use futures::stream::FuturesUnordered;
 use lockstead_api::{ClusterAnswer, MemberBody, MemberVitals};
 use lockstead_core::{NodeId, WallTime};
@@ -36,7 +36,7 @@ pub(crate) use self::verdict::{Trouble, Verdict};
 use crate::consensus::{Voters, are_quorums, members, silent};
 use crate::host::millis;
 use crate::node::Node;
-use crate::peer::{CallLinks, PeerAnswer, PeerCall, Signs, Vitals, lock};
+use crate::peer::{CallLinks, PeerAnswer, PeerCall, Signs, Standing, Vitals, lock};
 use crate::types::Member;
 
 /// The interval between two polls of a member.
@@ -58,6 +58,8 @@ struct Reading {
     vitals: Vitals,
     /// `None` for a member below level 3.
     signs: Option<Signs>,
+    /// `None` for a member below level 4.
+    standing: Option<Standing>,
     /// The moment halfway between the call and its answer, on `CLOCK_BOOTTIME`.
     taken_us: u64,
 }
@@ -122,6 +124,19 @@ impl VitalsPoll {
         Vitals { wall: clocks.own, median: clocks.to_report(), sync_us: self.sync_us(), missed }
     }
 
+    /// The answer to [`PeerCall::Standing`].
+    pub(crate) fn own_standing(&self) -> Standing {
+        let is_willing = !self.node.stand_back.get() && !self.node.draining.is_cancelled();
+        Standing { priority: self.node.config.leader_priority, is_willing }
+    }
+
+    /// Whether a member has said recently that it would lead. One of an earlier release always would.
+    pub(crate) fn is_willing(&self, id: NodeId) -> bool {
+        let readings = self.readings();
+        let reading = readings.get(&id).filter(|reading| self.is_fresh(reading));
+        reading.is_some_and(|reading| reading.standing.is_none_or(|standing| standing.is_willing))
+    }
+
     /// Whether this node knows that the cluster has no leader: every voter has said recently that it doesn't lead, except
     /// for a minority that none of those can call.
     pub(crate) fn nobody_leads(&self) -> bool {
@@ -176,14 +191,17 @@ impl VitalsPoll {
     async fn poll(&self, id: NodeId, member: &Member) {
         let (time_max, sent_us) = (self.node.timing.answer(), self.boottime_us());
         let ask = |call| self.links.ask(id, member, call, time_max, pending());
-        let (answer, signs) = join(ask(PeerCall::Vitals), ask(PeerCall::Signs)).await;
+        let (answer, signs, standing) =
+            join3(ask(PeerCall::Vitals), ask(PeerCall::Signs), ask(PeerCall::Standing)).await;
         let signs = if let Ok(PeerAnswer::Signs(signs)) = signs { Some(signs) } else { None };
+        let standing = if let Ok(PeerAnswer::Standing(standing)) = standing { Some(standing) } else { None };
         let took_us = self.boottime_us().saturating_sub(sent_us);
         // A late answer is dropped: if this process was paused, the reading can be of any age.
         if let Ok(PeerAnswer::Vitals(vitals)) = answer
             && Duration::from_micros(took_us) <= time_max
         {
-            self.readings().insert(id, Reading { vitals, signs, taken_us: sent_us + took_us / 2 });
+            self.node.priorities.set(id, standing.map(|standing| standing.priority));
+            self.readings().insert(id, Reading { vitals, signs, standing, taken_us: sent_us + took_us / 2 });
         }
     }
 

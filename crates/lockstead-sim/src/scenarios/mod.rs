@@ -13,6 +13,7 @@ mod health;
 mod hung_followers;
 mod members;
 mod partitions;
+mod priorities;
 mod quorum;
 mod requests;
 mod snapshots;
