@@ -107,6 +107,8 @@ class Container:
 
     def _variables(self):
         variables = {}
+        for source in self._spec.get("envFrom", []):
+            variables |= entries_of(source, self._pod.api, self._pod.namespace)
         for variable in self._spec.get("env", []):
             match variable:
                 case {"value": value}:
@@ -333,7 +335,7 @@ class Kubelet:
     def sync_pods(self):
         listed = {pod["metadata"]["uid"]: pod for pod in self.api.list("pods")}
         secrets = self.api.call("GET", "secrets", name="?fieldSelector=type!%3Dhelm.sh/release.v1")["items"]
-        self.secrets = {(it["metadata"]["namespace"], it["metadata"]["name"]): it["data"] for it in secrets}
+        self.secrets = {(it["metadata"]["namespace"], it["metadata"]["name"]): it.get("data") for it in secrets}
         for uid, pod in listed.items():
             if uid not in self.pods and pod["metadata"]["name"] not in self.unschedulable:
                 self.pods[uid] = Pod(self, pod, next(self._numbers))
@@ -354,6 +356,15 @@ class Kubelet:
             self._hosts = lines
             (self.folder / "hosts").write_text("".join(lines))
             dnsmasq.send_signal(signal.SIGHUP)
+
+
+def entries_of(source, api, namespace):
+    """The variables that an item of `envFrom` stands for."""
+    [(kind, reference)] = source.items()
+    found = api.get({"configMapRef": "configmaps", "secretRef": "secrets"}[kind], namespace, reference["name"])
+    assert found or reference.get("optional"), f"the container can't start without {source}"
+    entries = (found or {}).get("data", {})
+    return {key: base64.b64decode(value).decode() if kind == "secretRef" else value for key, value in entries.items()}
 
 
 def expand(text, variables):

@@ -6,6 +6,7 @@ import re
 
 import pytest
 from control_plane import CHART, ROOT, Release, run, wait_for
+from kubelet import entries_of
 
 KEY = "keys.jobs.allow={acquire:jobs/*}"
 MONITORING = "monitoring.serviceMonitor=true,monitoring.alerts=true,monitoring.labels.release=prometheus"
@@ -76,6 +77,18 @@ def accepted(release, *values):
 def install(release, *values, replicas=3):
     release.helm("install", "--no-hooks", f"replicas={replicas}", *values)
     wait_for("the pods", lambda: len(release.pods()) == replicas)
+
+
+def node_of(release):
+    return release.api.get("statefulsets", release.namespace, release.name)["spec"]["template"]["spec"]["containers"][0]
+
+
+def may_create_a_cluster(release, node=None):
+    """Whether a node that started now on an empty volume could, even if its image has no --existing-cluster."""
+    node, variables = node or node_of(release), {}
+    for source in node["envFrom"]:
+        variables |= entries_of(source, release.api, release.namespace)
+    return "--bootstrap" in node["args"] or variables.get("LOCKSTEAD_BOOTSTRAP") == "true"
 
 
 def mounted_secrets(workload):
@@ -293,7 +306,9 @@ def test_members_are_removed_before_an_upgrade_only_if_it_shrinks_and_before_eve
 def test_the_cluster_exists_from_the_first_upgrade_that_finds_a_ready_pod(release, replicas):
     def exists_after_upgrade(*values):
         release.helm("upgrade", "--no-hooks", *values)
-        return release.api.get("configmaps", release.namespace, release.name)["data"]["existing-cluster"]
+        exists = release.api.get("configmaps", release.namespace, release.name)["data"]["existing-cluster"]
+        assert may_create_a_cluster(release) == (exists == "false")
+        return exists
 
     def set_ready(count):
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(bool(count))}]}
@@ -309,6 +324,44 @@ def test_the_cluster_exists_from_the_first_upgrade_that_finds_a_ready_pod(releas
     assert exists_after_upgrade() == "true"
     assert exists_after_upgrade("existingCluster=false") == "false"
     assert exists_after_upgrade("existingCluster=true") == "true"
+
+
+@both_helms
+def test_the_cluster_still_exists_after_a_rollback_but_not_after_an_uninstall(release):
+    install(release)
+    release.helm("upgrade", "--no-hooks", "existingCluster=true")
+    for step in ("rollback", "1"), ("upgrade",), ("rollback", "1"), ("rollback", "2"):
+        release.helm(*step, "--no-hooks")
+        assert not may_create_a_cluster(release), step
+    release.uninstall()
+    install(release)
+    assert may_create_a_cluster(release)
+
+
+@pytest.mark.parametrize("options", [[], ["--server-side"]])
+def test_without_lookup_the_cluster_exists_until_the_values_deny_it(release, options):
+    for values, expected in [("null", True), ("true", False), ("null", False), ("false", True)]:
+        apply(release, release.helm("template", OWN_SECRETS, f"existingCluster={values}").stdout, *options)
+        assert may_create_a_cluster(release) == expected, values
+
+
+@both_helms
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_a_pod_can_restart_and_creates_no_cluster_during_a_rollback_to_an_older_chart(release, replicas, tmp_path):
+    # The chart of 0.2.0.
+    run("git", "-C", ROOT, "archive", "--output", tmp_path / "old.tar", "df7ef9a", "deploy")
+    run("tar", "-xf", "old.tar", cwd=tmp_path)
+    old = [release.release, tmp_path / "deploy/chart", "-n", release.namespace, f"--set=replicas={replicas}"]
+    run(release.program, "install", "--no-hooks", *old)
+    assert "After a rollback to the older chart" in release.helm("upgrade", "--no-hooks", "existingCluster=true").stdout
+    node = node_of(release)
+    release.helm("rollback", "--no-hooks")
+    settings = release.api.get("configmaps", release.namespace, release.name) or {"data": {}}
+    needed = [variable["valueFrom"].get("configMapKeyRef") for variable in node["env"]]
+    assert {reference["key"] for reference in needed if reference} <= set(settings["data"])
+    assert not may_create_a_cluster(release, node)
+    release.helm("rollback", "2", "--no-hooks")
+    assert not may_create_a_cluster(release)
 
 
 def test_changes_that_the_nodes_would_not_survive_are_refused(release):

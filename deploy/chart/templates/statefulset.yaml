@@ -2,24 +2,6 @@
 {{- $tls := ne .Values.tls.source "none" }}
 {{- $several := gt (int .Values.replicas) 1 }}
 {{- $scheme := include "lockstead.scheme" . | upper }}
-{{- /* An upgrade may follow an install that never formed a cluster. A ready pod proves one, and that is remembered. */}}
-{{- $exists := .Values.existingCluster }}
-{{- if not (kindIs "bool" $exists) }}
-  {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 | int }}
-  {{- $known := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "existing-cluster" "" }}
-  {{- $exists = or (gt $ready 0) (eq $known "true") }}
-{{- end }}
-# These are outside the pod template, so that a change restarts no node. Each node reads them at its next start.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  {{- include "lockstead.metadata" (list . "") | nindent 2 }}
-data:
-  existing-cluster: {{ quote $exists }}
-  {{- if $several }}
-  join: {{ include "lockstead.endpoints" . | replace (printf "%s://" (lower $scheme)) "" | quote }}
-  {{- end }}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -85,12 +67,12 @@ spec:
             - --advertise=$(POD_NAME).{{ include "lockstead.nodeDomain" . }}:7401
             - --advertise-peer=$(POD_NAME).{{ include "lockstead.nodeDomain" . }}:7501
             - {{ ternary "--tls-dir=/tls" "--allow-unauthenticated" $tls }}
-            - --bootstrap
             {{- if $several }}
             - --join=$(JOIN)
             - --replace-lost
             {{- end }}
             {{- if .Values.restore.secret }}
+            - --bootstrap
             - --config=/restore/$(POD_NAME).toml
             {{- end }}
             {{- with (.Values.redis).port }}
@@ -102,13 +84,14 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
+          # The later one wins. A rollback to an older chart deletes them while these pods still run.
+          envFrom:
+            - configMapRef: {name: {{ $name }}, optional: true}
+            - secretRef: {name: {{ $name }}-exists, optional: true}
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
-            - name: LOCKSTEAD_EXISTING_CLUSTER
-              valueFrom:
-                configMapKeyRef: {name: {{ $name }}, key: existing-cluster}
             {{- if $several }}
             - name: JOIN
               valueFrom:
