@@ -72,7 +72,10 @@ class Tunnel(Listener):
                 for end in readable(client, node):
                     if not (data := end.recv(1 << 16)):
                         return
-                    (node if end is client else client).sendall(data)
+                    (node if end is client else client).sendall(self.changed(data))
+
+    def changed(self, data):
+        return data
 
 
 class SlowLink(Listener):
@@ -265,8 +268,8 @@ def url_of(listener, scheme="http"):
 class Hole:
     """An address that never answers: it takes connections, or not even these."""
 
-    def __init__(self, connects):
-        self.listener = socket.create_server((LOOPBACK, 0), backlog=100 if connects else 0)
+    def __init__(self, connects, listens_at=(LOOPBACK, 0)):
+        self.listener = socket.create_server(listens_at, backlog=100 if connects else 0)
         self.url = url_of(self.listener)
         self.in_the_way = [] if connects else [self.knock() for _ in range(3)]
 

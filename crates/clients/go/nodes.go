@@ -3,7 +3,6 @@ package lockstead
 import (
 	"cmp"
 	"crypto/tls"
-	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -67,7 +66,7 @@ func (all *nodes) newNode(address string) *node {
 // newTransport returns a pool of HTTP/1.1 connections. Closing one of those withdraws its request.
 func (all *nodes) newTransport() *http.Transport {
 	return &http.Transport{
-		DialContext:            (&net.Dialer{Timeout: connectTimeMax}).DialContext,
+		DialContext:            dial,
 		TLSClientConfig:        all.tls,
 		TLSHandshakeTimeout:    connectTimeMax,
 		IdleConnTimeout:        idleTimeMax,

@@ -14,12 +14,11 @@ final class Connection
     /** Bounds the reading in one step, so that an endless answer can't keep other exchanges waiting. */
     private const READS_PER_STEP_MAX = 64;
 
-    /** @var resource|null null after a failure to connect, and after close() */
+    /** Null once it has connected, and after close(), which closes its sockets. */
+    private ?Dialer $dialer;
+    /** @var resource|null null until it has connected, and after close() */
     private mixed $socket = null;
-    /** @var 'connecting'|'handshake'|'open' */
-    private string $phase = 'connecting';
-    /** @var list<string>|null the IPv4 addresses that are left to try; null until they are needed */
-    private ?array $fallbacks = null;
+    private bool $isShakingHands;
     private Warnings $warnings;
     private ResponseReader $reader;
     private int $sentBytes = 0;
@@ -28,11 +27,12 @@ final class Connection
     private int $exchanges = 0;
     private float $usedAt = 0.0;
 
-    public function __construct(public readonly Address $node, private readonly string $ca)
+    public function __construct(public readonly Address $node, string $ca)
     {
         $this->warnings = new Warnings();
         $this->reader = new ResponseReader();
-        $this->connect($node->host);
+        $this->dialer = new Dialer($node, $ca);
+        $this->isShakingHands = $node->isSecure;
     }
 
     public function begin(): void
@@ -42,35 +42,39 @@ final class Connection
         $this->exchanges++;
     }
 
-    /** @return resource|null */
-    public function socket(): mixed
+    /** @return list<resource> the sockets to wait for */
+    public function sockets(): array
     {
-        return $this->socket;
+        return $this->socket === null ? $this->dialer?->sockets() ?? [] : [$this->socket];
+    }
+
+    /** When advance() has something to do, unless a socket gets ready before. */
+    public function dueAt(): float
+    {
+        return $this->dialer?->dueAt() ?? INF;
     }
 
     public function wantsToWrite(): bool
     {
-        return $this->phase === 'connecting' || ($this->phase === 'open' && $this->isSending);
+        return $this->socket === null || (!$this->isShakingHands && $this->isSending);
     }
 
-    /** Does what can be done without waiting. Returns a trouble if the connection has failed. */
-    public function advance(Exchange $exchange, bool $isWritable): ?Trouble
+    /**
+     * Does what can be done without waiting. Returns a trouble if the connection has failed.
+     *
+     * @param array<resource> $writable
+     */
+    public function advance(Exchange $exchange, array $writable): ?Trouble
     {
         $this->usedAt = Clock::now();
-        return $this->warnings->during(function () use ($exchange, $isWritable): ?Trouble {
-            $socket = $this->socket;
-            if ($socket === null) {
-                return $this->connectElsewhere();
-            }
-            if ($this->phase === 'connecting') {
-                if (stream_socket_get_name($socket, true) === false) {
-                    // A write makes PHP name the error.
-                    return $isWritable && fwrite($socket, "\n") === false ? $this->connectElsewhere() : null;
-                }
-                $this->phase = $this->node->isSecure ? 'handshake' : 'open';
-            }
-            $trouble = $this->phase === 'handshake' ? $this->shakeHands($socket) : null;
-            if ($this->phase !== 'open') {
+        $socket = $this->socket ?? $this->dialer?->advance($writable);
+        if ($socket === null || $socket instanceof Trouble) {
+            return $socket;
+        }
+        [$this->socket, $this->dialer] = [$socket, null];
+        return $this->warnings->during(function () use ($exchange, $socket): ?Trouble {
+            $trouble = $this->isShakingHands ? $this->shakeHands($socket) : null;
+            if ($this->isShakingHands) {
                 return $trouble;
             }
             $this->write($socket, $exchange);
@@ -101,46 +105,10 @@ final class Connection
 
     public function close(): void
     {
-        [$socket, $this->socket] = [$this->socket, null];
+        [$socket, $this->socket, $this->dialer] = [$this->socket, null, null];
         if ($socket !== null) {
             $this->warnings->during(static fn (): bool => fclose($socket));
         }
-    }
-
-    private function connect(string $host): void
-    {
-        // PHP would look for an IPv6 address in the certificate with its brackets.
-        $name = trim($this->node->host, '[]');
-        $tls = ['peer_name' => $name, 'SNI_enabled' => inet_pton($name) === false];
-        $context = stream_context_create([
-            'socket' => ['tcp_nodelay' => true],
-            'ssl' => $this->ca === '' ? $tls : $tls + ['cafile' => $this->ca],
-        ]);
-        $flags = STREAM_CLIENT_CONNECT | STREAM_CLIENT_ASYNC_CONNECT;
-        $socket = $this->warnings->during(
-            fn (): mixed => stream_socket_client("tcp://$host:{$this->node->port}", flags: $flags, context: $context),
-        );
-        if (is_resource($socket)) {
-            stream_set_blocking($socket, false);
-            stream_set_read_buffer($socket, 0);
-            $this->socket = $socket;
-        }
-    }
-
-    /** Without blocking, PHP only tries the first address of a name. That may be ::1 where the node has 127.0.0.1. */
-    private function connectElsewhere(): ?Trouble
-    {
-        $why = (string) preg_replace('/^.*errno=\d+ /', '', $this->warnings->first);
-        $hasAddress = $this->socket !== null && inet_pton(trim($this->node->host, '[]')) === false;
-        $this->close();
-        $this->fallbacks ??= $hasAddress ? (gethostbynamel($this->node->host) ?: []) : [];
-        $host = array_shift($this->fallbacks);
-        if ($host === null) {
-            return new Trouble("can't connect: $why");
-        }
-        $this->warnings->first = '';
-        $this->connect($host);
-        return null;
     }
 
     /** @param resource $socket */
@@ -148,7 +116,7 @@ final class Connection
     {
         $result = stream_socket_enable_crypto($socket, true, STREAM_CRYPTO_METHOD_TLS_CLIENT);
         if ($result === true) {
-            $this->phase = 'open';
+            $this->isShakingHands = false;
         }
         if ($result !== false) {
             return null;

@@ -83,6 +83,8 @@ final class CurlTransport implements Transport
             CURLOPT_HTTP_VERSION => CURL_HTTP_VERSION_1_1,
             CURLOPT_HTTPHEADER => [...$exchange->requestHeaders(), 'accept:', 'expect:'],
             CURLOPT_PROXY => '',
+            // curl waits at a silent address of a name for half of this time. The default is 5 minutes.
+            CURLOPT_CONNECTTIMEOUT => (int) Schedule::PATIENCE_SECONDS_MAX,
             CURLOPT_NOSIGNAL => true,
             CURLOPT_PATH_AS_IS => true,
             CURLOPT_FRESH_CONNECT => $exchange->isFresh,

@@ -29,18 +29,17 @@ final class SocketTransport implements Transport
 
     public function advance(float $seconds): void
     {
-        [$read, $write, $except] = [[], [], []];
-        foreach ($this->running as $id => [$connection]) {
-            $socket = $connection->socket();
-            if ($socket === null) {
-                $seconds = 0.0;
-            } elseif ($connection->wantsToWrite()) {
-                // Windows reports a failure to connect as an exception.
-                $write[$id] = $except[$id] = $socket;
+        [$read, $write] = [[], []];
+        foreach ($this->running as [$connection]) {
+            $seconds = min($seconds, $connection->dueAt() - Clock::now());
+            if ($connection->wantsToWrite()) {
+                array_push($write, ...$connection->sockets());
             } else {
-                $read[$id] = $socket;
+                array_push($read, ...$connection->sockets());
             }
         }
+        // Windows reports a failure to connect as an exception.
+        $except = $write;
         $microseconds = max(0, (int) ($seconds * 1e6));
         $select = static function () use (&$read, &$write, &$except, $microseconds): int|false {
             return stream_select($read, $write, $except, 0, $microseconds);
@@ -52,8 +51,9 @@ final class SocketTransport implements Transport
             [$write, $except] = [[], []];
             usleep($microseconds < 2000 ? $microseconds : 2000);
         }
-        foreach ($this->running as $id => [$connection, $exchange]) {
-            $this->step($connection, $exchange, array_key_exists($id, $write + $except));
+        $writable = $write + $except;
+        foreach ($this->running as [$connection, $exchange]) {
+            $this->step($connection, $exchange, $writable);
         }
     }
 
@@ -82,9 +82,10 @@ final class SocketTransport implements Transport
         $connection->begin();
     }
 
-    private function step(Connection $connection, Exchange $exchange, bool $isWritable): void
+    /** @param array<resource> $writable */
+    private function step(Connection $connection, Exchange $exchange, array $writable): void
     {
-        $trouble = $connection->advance($exchange, $isWritable);
+        $trouble = $connection->advance($exchange, $writable);
         if ($trouble !== null && $connection->wasStale()) {
             $connection->close();
             $this->send($exchange, new Connection($exchange->node, $this->ca));

@@ -77,6 +77,7 @@ module Lockstead
 end
 
 require_relative 'lockstead/acquisition'
+require_relative 'lockstead/address_race'
 require_relative 'lockstead/admission'
 require_relative 'lockstead/answer'
 require_relative 'lockstead/background'

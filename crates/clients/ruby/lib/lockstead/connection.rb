@@ -48,6 +48,12 @@ module Lockstead
 
       private
 
+      # Net::HTTP also calls this when it sees that a kept connection is closed. TLS still checks the name.
+      def connect
+        @ipaddr = AddressRace.winner(address, port, open_timeout)
+        super
+      end
+
       def on_connect
         @socket.io.to_io.extend(Peek)
         @budget = @socket.io.extend(Budget)
