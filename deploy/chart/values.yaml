@@ -51,6 +51,17 @@ storage:
   # Default: the cluster's default class.
   className: ""
 
+# A CronJob that saves backups. With TLS it gets the API key `backup-cronjob`, which you may also define in `keys`.
+backup:
+  # For example "0 4 * * *". Default: off.
+  schedule: ""
+  # Your PersistentVolumeClaim for the files. It should not be on the nodes' disks.
+  claim: ""
+  # How many files to keep. 0 keeps all, and needs no shellImage.
+  keep: 7
+  # An image with sh, ls and rm, which deletes the older files. Lockstead's own has no shell.
+  shellImage: busybox:1.37
+
 # Create the cluster from a backup, at install. Remove these values when the cluster is ready.
 restore:
   # A Secret with the entry `backup`.
@@ -92,7 +103,7 @@ topologySpreadConstraints: []
 podAnnotations: {}
 podLabels: {}
 
-# These apply to the nodes and to the hooks.
+# These apply to the nodes, the hooks and the backups.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
@@ -107,6 +118,7 @@ podSecurityContext:
   seccompProfile:
     type: RuntimeDefault
 
+# These apply to the backups too.
 hooks:
   # For example, to keep a service mesh from adding a sidecar.
   podAnnotations: {}

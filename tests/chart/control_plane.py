@@ -166,8 +166,8 @@ class Release:
 
     def claims(self):
         """The ordinals that have a claim."""
-        claims = self.api.list("persistentvolumeclaims", self.namespace)
-        return sorted(int(claim["metadata"]["name"].rsplit("-", 1)[1]) for claim in claims)
+        names = [claim["metadata"]["name"] for claim in self.api.list("persistentvolumeclaims", self.namespace)]
+        return sorted(int(name.rsplit("-", 1)[1]) for name in names if name.startswith("data-"))
 
     def uninstall(self):
         self.helm("uninstall")

@@ -49,6 +49,15 @@ class Image:
         self.name, self.root = manifest["RepoTags"][0], root
 
 
+class Busybox:
+    """A stand-in for the image of that name, from the host's static program. It runs as any user."""
+
+    def __init__(self, root):
+        (root / "bin").mkdir(parents=True)
+        run(shutil.copy(shutil.which("busybox"), root / "bin"), "--install", root / "bin")
+        self.name, self.root, self.config = "busybox:1.37", root, {"Env": ["PATH=/bin"], "Entrypoint": []}
+
+
 class Probe:
     def __init__(self, spec, ports):
         self._spec, self._get = spec, spec["httpGet"]
@@ -80,11 +89,10 @@ class Probe:
 
 class Container:
     def __init__(self, pod, spec):
-        self._pod, self._spec, self._image = pod, spec, pod.kubelet.image
+        self._pod, self._spec, self._image = pod, {"volumeMounts": []} | spec, pod.kubelet.images[spec["image"]]
         self._root = pod.folder / f"root-{spec['name']}"
         self._process, self._probes, self._restart_at = None, {}, 0
         self.starts, self.exit_code = 0, None
-        assert spec["image"] == self._image.name, f"the image is {self._image.name}, not {spec['image']}"
         self._mount()
 
     def _mount(self):
@@ -125,7 +133,7 @@ class Container:
     def _start(self):
         variables, config, user = self._variables(), self._image.config, self._pod.spec["securityContext"]
         ids = f"{user['runAsUser']}:{user['runAsGroup']}"
-        assert ids == config["User"], f"the image is made for the user {config['User']}"
+        assert ids == config.get("User", ids), f"the image is made for the user {config['User']}"
         words = [
             expand(word, variables) for word in self._spec.get("command", config["Entrypoint"]) + self._spec["args"]
         ]
@@ -175,6 +183,7 @@ class Container:
     def status(self):
         ready = self.is_running and ("readinessProbe" not in self._probes or self._probes["readinessProbe"].passing)
         state = {"running": {}} if self.is_running else {"terminated": {"exitCode": self.exit_code or 0}}
+        state = state if self.starts else {"waiting": {}}
         names = {"name": self._spec["name"], "image": self._spec["image"], "imageID": ""}
         return names | {"ready": ready, "restartCount": max(self.starts - 1, 0), "state": state}
 
@@ -200,20 +209,27 @@ class Pod:
             time.sleep(POLL_S)
         # Not earlier: a pod that is bound keeps its old claim from being deleted.
         self.api.call("POST", "pods", self.namespace, f"{self.name}/binding", self._named({"target": {"name": HOST}}))
-        specs = [] if self.deleted else self.spec["containers"]
-        containers = [Container(self, {"volumeMounts": []} | spec) for spec in specs]
+        inits, containers = (
+            [Container(self, spec) for spec in self.spec.get(kind, []) if not self.deleted]
+            for kind in ("initContainers", "containers")
+        )
         while not self.deleted:
             self._fill_volumes()
-            for container in containers:
+            for container in self._current(inits, containers):
                 container.step(may_start=True)
-            self._report(containers, ends=self.spec["restartPolicy"] == "Never")
+            self._report(inits, containers, ends=self.spec["restartPolicy"] == "Never")
             time.sleep(POLL_S)
-        self._stop(containers)
+        self._stop(inits + containers)
         run("ip", "link", "delete", self.network)
         run("ip", "netns", "delete", self.network)
-        self._report(containers, ends=True)
+        self._report(inits, containers, ends=True)
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self._uid}}
         self.api.call("DELETE", "pods", self.namespace, self.name, options)
+
+    @staticmethod
+    def _current(inits, containers):
+        """The first init container that has not succeeded, or else the others."""
+        return [container for container in inits if container.exit_code != 0][:1] or containers
 
     def _named(self, body):
         return {"metadata": {"name": self.name, "uid": self._uid}} | body
@@ -279,16 +295,16 @@ class Pod:
         (folder / "..next").rename(folder / "..data")
         self.volumes[name], self._contents[name] = folder, contents
 
-    def _report(self, containers, ends):
+    def _report(self, inits, containers, ends):
         states = [container.status() for container in containers]
-        phase = "Running"
-        if ends and not any(container.is_running for container in containers):
+        phase, containers = "Running", self._current(inits, containers)
+        if ends and all(not it.is_running and (it.starts or self.deleted) for it in containers):
             phase = "Failed" if any(container.exit_code != 0 for container in containers) else "Succeeded"
         if phase == "Succeeded" and self.kubelet.hides_successes:
             return
         ready = {"type": "Ready", "status": str(phase == "Running" and all(state["ready"] for state in states))}
         for state in states:
-            state["state"] = {"running": None, "terminated": None} | state["state"]
+            state["state"] = {"waiting": None, "running": None, "terminated": None} | state["state"]
         status = {"phase": phase, "podIP": self.address, "conditions": [ready], "containerStatuses": states}
         if status != self._status:
             self.api.call("PATCH", "pods", self.namespace, f"{self.name}/status", self._named({"status": status}))
@@ -310,6 +326,7 @@ class Pod:
 class Kubelet:
     def __init__(self, api, image, folder, domain):
         self.api, self.image, self.folder, self.domain = api, image, folder, domain
+        self.images = {it.name: it for it in (image, Busybox(folder / "busybox"))}
         self.pods, self.secrets = {}, {}
         # The name of the pod and the exit code, for each container that has ended.
         self.exits = []

@@ -5,6 +5,7 @@ keys:
   "1": {allow: ["read:a: b", "acquire:$(POD_NAME)"], locksMax: 10000000, overlap: 0}
   a-name-that-is-as-long-as-a-name-may-get: {allow: ["admin:*"], overlap: 1h 30m}
 storage: {size: 10Gi, className: fast}
+backup: {schedule: "@daily", claim: "1", keep: 0, shellImage: example.com/shell}
 service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
 redis: {port: 6380, defaultTtl: 1m 30s}
 clusterDomain: example.org

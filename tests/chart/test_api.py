@@ -11,14 +11,15 @@ from kubelet import entries_of
 KEY = "keys.jobs.allow={acquire:jobs/*}"
 MONITORING = "monitoring.serviceMonitor=true,monitoring.alerts=true,monitoring.labels.release=prometheus"
 OWN_SECRETS = "tls.source=secret,tls.nodeSecret=our-node,tls.adminSecret=our-admin"
+BACKUP = "backup.schedule=0 4 * * *,backup.claim=backups"
 VARIANTS = {
     "default": [],
     "one node": ["replicas=1", KEY],
-    "five nodes without TLS": ["replicas=5,tls.source=none", MONITORING],
-    "seven nodes": ["replicas=7", KEY, MONITORING],
-    "cert-manager": ["tls.source=cert-manager", KEY, MONITORING],
+    "five nodes without TLS": ["replicas=5,tls.source=none", MONITORING, BACKUP],
+    "seven nodes": ["replicas=7", KEY, MONITORING, BACKUP],
+    "cert-manager": ["tls.source=cert-manager", KEY, MONITORING, BACKUP],
     "own issuer": ["tls.source=cert-manager,tls.issuerRef.name=locks,tls.issuerRef.kind=ClusterIssuer"],
-    "own Secrets": [OWN_SECRETS, KEY, "keys.jobs.existingSecret=ours", MONITORING],
+    "own Secrets": [OWN_SECRETS, KEY, "keys.jobs.existingSecret=ours", MONITORING, BACKUP],
     "restore": ["restore.secret=backup,restore.keys=keep"],
     "assigned user": [f"podSecurityContext.{field}=null" for field in ("runAsUser", "runAsGroup", "fsGroup")],
     "all else": [f"--values={ROOT}/tests/chart/other-values.yaml"],
@@ -115,7 +116,15 @@ def test_the_server_accepts_each_variant_under_the_restricted_profile(release, v
         "statefulset.kubernetes.io/pod-name": f"{release.name}-0"
     }
     assert all(selector.items() <= first_pod.items() for selector in selectors)
-    for job in objects.get("Job", []):
+    backups = [cron_job["spec"]["jobTemplate"] for cron_job in objects.get("CronJob", [])]
+    spread = nodes["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"]
+    terms = [it["podAffinityTerm"] for it in spread["preferredDuringSchedulingIgnoredDuringExecution"]]
+    terms += spread.get("requiredDuringSchedulingIgnoredDuringExecution", [])
+    selectors += [term["labelSelector"]["matchLabels"] for term in terms]
+    for job in backups:
+        volumes = job["spec"]["template"]["spec"]["volumes"]
+        assert {item["key"] for it in volumes for item in it.get("secret", {}).get("items", [])} <= {"ca.crt", "key"}
+    for job in objects.get("Job", []) + backups:
         labels = job["spec"]["template"]["metadata"]["labels"]
         assert not any(selector.items() <= labels.items() for selector in selectors)
         assert f"{release.name}-ca-key" not in mounted_secrets(job)
@@ -136,7 +145,7 @@ def test_odd_release_names_get_valid_names_of_their_own(release):
     names = set()
     for name in ("a" * 53, "a" * 52 + "b", "lockstead" + "a" * 39, "1.locks", "1-locks", "123", "lockstead"):
         release.release = name
-        names.add(accepted(release, KEY, MONITORING)["StatefulSet"][0]["metadata"]["name"])
+        names.add(accepted(release, KEY, MONITORING, BACKUP)["StatefulSet"][0]["metadata"]["name"])
     assert len(names) == 7
     # The controller adds labels that are longer than the name.
     release.release = "lockstead" + "a" * 39
@@ -158,6 +167,11 @@ def test_odd_release_names_get_valid_names_of_their_own(release):
         ("keys.jobs.allow={write:jobs/*}", "allow"),
         ("keys.My_Key.allow={read:*}", "My_Key"),
         ("restore.secret=backup", "needs restore.keys"),
+        ("backup.schedule=@daily", "needs backup.claim"),
+        ("backup.schedule=daily,backup.claim=backups", "schedule"),
+        ("backup.schedule=@daily,backup.claim=data-locks-lockstead-0", "claim of a node"),
+        (f"{BACKUP},backup.keep=-1", "keep"),
+        (f"{BACKUP},keys.backup-cronjob.allow={{read:jobs/*}}", "must have read:*"),
         ("extraArgs={--node-id=1}", "can't have --node-id"),
         ("extraArgs={--holders-are-dead}", "can't have --holders-are-dead"),
         ("extraArgs={--redis-listen=0.0.0.0:6379}", "set redis.port"),
@@ -193,6 +207,12 @@ def test_redis_is_off_by_default_and_only_the_service_for_clients_leads_to_it(re
     assert redis(*VARIANTS["all else"]) == (options, [(release.name, 6380, 6380)])
     notes = release.helm("install", "--dry-run=server", "redis.port=6379").stdout
     assert f"rediss://{release.name}.{release.namespace}.svc.cluster.local:6379" in notes
+
+
+def test_backups_are_off_by_default(release):
+    # The values of an older chart have no `backup`.
+    assert "CronJob" not in accepted(release) | accepted(release, "backup=null")
+    assert "until you create the PersistentVolumeClaim" in release.helm("install", "--dry-run=server", BACKUP).stdout
 
 
 def test_the_service_monitor_has_a_key_and_the_labels_that_the_alerts_use(release):

@@ -17,6 +17,7 @@ from control_plane import Release, run, wait_for
 
 DOMAIN = "k8s.example"
 KEY = "keys.jobs.allow={acquire:jobs/*}"
+BACKUP = "backup.schedule=@yearly,backup.claim=backups"
 # Shorter than the wait for a lost member, so the lock lasts only if it is renewed meanwhile.
 TTL_S = 15
 REMOVED = 12
@@ -107,6 +108,26 @@ class Cluster(Release):
     def lose_volume(self, ordinal):
         self.kubectl("delete", "--wait=false", f"pvc/data-{self.name}-{ordinal}")
         self.kubectl("delete", f"pod/{self.name}-{ordinal}")
+
+    def add_claim_for_backups(self):
+        """Returns the folder of its volume."""
+        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        body = {"metadata": {"name": "backups"}, "spec": spec}
+        claim = self.api.call("POST", "persistentvolumeclaims", self.namespace, body=body)
+        return self.kubelet.folder / f"volume-{claim['metadata']['uid']}"
+
+    def back_up(self, name):
+        """Runs the CronJob now, without retries. Says whether the Job has succeeded."""
+        words = "create", "job", name, f"--from=cronjob/{self.name}-backup", "--dry-run=client", "-o", "json"
+        job = json.loads(self.kubectl(*words).stdout)
+        job["spec"]["backoffLimit"] = 0
+        self.api.call("POST", "jobs", self.namespace, body=job)
+
+        def ends():
+            conditions = self.api.get("jobs", self.namespace, name)["status"].get("conditions", [])
+            return {condition["type"] for condition in conditions} & {"Complete", "Failed"}
+
+        return wait_for("the Job to end", ends) == {"Complete"}
 
     def exit_codes(self):
         """Those of the nodes."""
@@ -199,12 +220,14 @@ def test_a_pod_that_joins_after_the_first_hook_is_removed_by_the_second(cluster)
 
 
 def test_a_reinstall_keeps_the_locks_and_a_restore_keeps_the_keys(cluster):
-    cluster.install(KEY)
+    volume = cluster.add_claim_for_backups()
+    cluster.install(KEY, BACKUP)
     founders = cluster.settled(3)
     key, client = cluster.secret("key-jobs")["key"], cluster.client()
     token = client.acquire("jobs/kept", ttl=600)
     fence = client.get("jobs/kept")["holders"][0]["fence"]
-    cluster.admin("backup", "save", "backup")
+    assert cluster.back_up("first")
+    [backup] = volume.glob("*.backup")
 
     cluster.uninstall()
     cluster.install(KEY)
@@ -213,7 +236,7 @@ def test_a_reinstall_keeps_the_locks_and_a_restore_keeps_the_keys(cluster):
 
     cluster.uninstall()
     cluster.kubectl("delete", "pvc", "-l", f"app.kubernetes.io/instance={cluster.release}")
-    cluster.kubectl("create", "secret", "generic", "backup", f"--from-file=backup={cluster.folder}/backup")
+    cluster.kubectl("create", "secret", "generic", "backup", f"--from-file=backup={backup}")
     cluster.install(KEY, "restore.secret=backup,restore.keys=keep")
     restored = cluster.settled(3)
     with pytest.raises(lockstead.Error, match="restore"):
@@ -224,6 +247,50 @@ def test_a_reinstall_keeps_the_locks_and_a_restore_keeps_the_keys(cluster):
     with cluster.client(key).lock("jobs/kept") as lock:
         assert lock.fence > fence
     cluster.admin("upgrade", "finish")
+
+
+def test_old_backups_are_deleted_only_after_a_good_one(cluster):
+    def runs():
+        return {file.name.split(".")[2].split("-")[0] for file in volume.glob("*.backup")}
+
+    volume, cluster.scheme = cluster.add_claim_for_backups(), "http"
+    cluster.install("tls.source=none", BACKUP, "backup.keep=2")
+    cluster.settled(3)
+    assert cluster.back_up("a")
+    (volume / f"other.{cluster.name}.foreign.backup").touch()
+    assert cluster.back_up("b")
+    assert cluster.back_up("c")
+    assert runs() == {"b", "c", "foreign"}
+
+    # On a full volume a save begins, and can't end.
+    full = cluster.folder / "full"
+    full.mkdir()
+    run("mount", "-t", "tmpfs", "-o", "size=8k", "tmpfs", full)
+    run("cp", "--archive", *volume.glob("*.backup"), full)
+    run("mount", "--bind", full, volume)
+    assert not cluster.back_up("full")
+    assert runs() == {"b", "c", "foreign"}
+    run("umount", volume, full)
+
+    cluster.kubelet.unschedulable |= {f"{cluster.name}-1", f"{cluster.name}-2"}
+    cluster.kubectl("delete", f"pod/{cluster.name}-2")
+    assert cluster.back_up("d"), "two nodes are a quorum"
+    cluster.kubectl("delete", f"pod/{cluster.name}-1")
+    wait_for("the quorum to end", lambda: cluster.admin("status", check=False).returncode)
+    assert not cluster.back_up("e")
+    assert runs() == {"c", "d", "foreign"}
+    cluster.kubelet.unschedulable.clear()
+
+
+def test_empty_volumes_create_no_cluster_after_a_rollback(cluster):
+    cluster.install("tls.source=none,replicas=1")
+    cluster.scheme = "http"
+    cluster.settled(1)
+    cluster.helm("upgrade")
+    cluster.helm("rollback", "1")
+    cluster.lose_volume(0)
+    log = cluster.kubelet.folder / f"{cluster.namespace}.{cluster.name}-0.log"
+    wait_for("the node to wait", lambda: "--existing-cluster forbids creating one" in log.read_text())
 
 
 def test_the_notes_work_and_prometheus_could_scrape(cluster):
@@ -257,8 +324,12 @@ def test_one_node_runs_on_own_secrets_and_a_changed_key_is_rotated(cluster):
         cluster.api.put_secret(cluster.namespace, name, entries)
     cluster.admin_secret = "our-admin"
     secrets = "tls.source=secret,tls.nodeSecret=our-node,tls.adminSecret=our-admin"
-    cluster.install("replicas=1,listen=[::]", secrets, KEY, "keys.jobs.existingSecret=our-key,keys.jobs.overlap=0")
+    own_key = "keys.jobs.existingSecret=our-key,keys.jobs.overlap=0"
+    volume = cluster.add_claim_for_backups()
+    cluster.install("replicas=1,listen=[::]", secrets, KEY, own_key, BACKUP, "backup.keep=0")
     only = cluster.settled(1)
+    assert cluster.back_up("first")
+    assert list(volume.glob("*.backup"))
     token = cluster.client(old).acquire("jobs/one", ttl=600)
 
     cluster.api.put_secret(cluster.namespace, "our-key", {"key": new})

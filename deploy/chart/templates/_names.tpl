@@ -25,7 +25,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 | quote }}
 {{- end -}}
 
-{{/* Selects the nodes, but not the pods of hooks. */}}
+{{/* Selects the nodes, but not the pods of Jobs. */}}
 {{- define "lockstead.nodeLabels" -}}
 {{ include "lockstead.releaseLabels" . }}
 app.kubernetes.io/component: node
@@ -97,6 +97,9 @@ ipAddresses: {{ concat (list "127.0.0.1" "::1") (.Values.tls.extraIPs | default 
 {{- $keys := deepCopy (.Values.keys | default dict) -}}
 {{- if and .Values.monitoring.serviceMonitor (ne .Values.tls.source "none") (not $keys.prometheus) -}}
 {{- $_ := set $keys "prometheus" (dict "allow" (list "read:*")) -}}
+{{- end -}}
+{{- if and (.Values.backup).schedule (ne .Values.tls.source "none") (not (hasKey $keys "backup-cronjob")) -}}
+{{- $_ := set $keys "backup-cronjob" (dict "allow" (list "read:*")) -}}
 {{- end -}}
 {{- range $name, $key := $keys -}}
 {{- $_ := set $key "secret" ($key.existingSecret | default (printf "%s-key-%s" (include "lockstead.name" $) $name)) -}}

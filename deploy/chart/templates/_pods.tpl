@@ -1,4 +1,4 @@
-{{/* The parts that the pods of nodes and hooks share. */}}
+{{/* The parts that the pods of nodes, hooks and backups share. */}}
 
 {{- define "lockstead.pod" -}}
 automountServiceAccountToken: false
@@ -24,6 +24,10 @@ priorityClassName: {{ quote . }}
 {{- define "lockstead.container" -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{ include "lockstead.restrictions" . }}
+{{- end -}}
+
+{{- define "lockstead.restrictions" -}}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
@@ -32,18 +36,19 @@ securityContext:
     drop: [ALL]
 {{- end -}}
 
-{{/* The template of a hook's pod, up to its containers. */}}
-{{- define "lockstead.hookPod" -}}
+{{/* Takes the root and a component. The template of a Job's pod, up to its containers. */}}
+{{- define "lockstead.jobPod" -}}
+{{- $root := first . -}}
 metadata:
   labels:
-    {{- include "lockstead.releaseLabels" . | nindent 4 }}
-    app.kubernetes.io/component: hook
-  {{- with .Values.hooks.podAnnotations }}
+    {{- include "lockstead.releaseLabels" $root | nindent 4 }}
+    app.kubernetes.io/component: {{ last . }}
+  {{- with $root.Values.hooks.podAnnotations }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:
   restartPolicy: Never
-  {{- include "lockstead.pod" . | nindent 2 }}
+  {{- include "lockstead.pod" $root | nindent 2 }}
 {{- end -}}
 
 {{/* A container that calls the nodes as their administrator. With TLS it must mount the volume `admin` at /admin. */}}

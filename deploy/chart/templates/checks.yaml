@@ -31,6 +31,18 @@
 {{- if and $redisPort (or (lt $redisPort 1024) (has $redisPort (list 7401 7501))) }}
   {{- fail "redis.port must be 1024 or higher, because the nodes don't run as root, and neither 7401 nor 7501." }}
 {{- end }}
+{{- $backup := .Values.backup | default dict }}
+{{- if and $backup.schedule (not $backup.claim) }}
+  {{- fail "backup.schedule needs backup.claim: the name of your PersistentVolumeClaim for the files." }}
+{{- end }}
+{{- if regexMatch (printf "^data-%s-[0-9]+$" $name) ($backup.claim | default "") }}
+  {{- fail "backup.claim can't be the claim of a node: the backups would be lost with its data." }}
+{{- end }}
+{{- with get (.Values.keys | default dict) "backup-cronjob" }}
+  {{- if and $backup.schedule (not (has "read:*" .allow)) }}
+    {{- fail "keys.backup-cronjob.allow must have read:*, because the backups are saved with this key." }}
+  {{- end }}
+{{- end }}
 {{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|existing-cluster|join|learner|standby|replace-lost|restore|keys|hold-off|holders-are-dead|fence-floor" }}
 {{- range .Values.extraArgs }}
   {{- if regexMatch (printf "^--(%s|config)(=|$)" $own) . }}

@@ -33,7 +33,7 @@ spec:
       - action: FailJob
         onExitCodes: {operator: In, values: [2]}
   template:
-    {{- include "lockstead.hookPod" . | nindent 4 }}
+    {{- include "lockstead.jobPod" (list . "hook") | nindent 4 }}
       containers:
         {{- range $name, $key := $keys }}
         - name: key-{{ $name }}

@@ -25,7 +25,7 @@ spec:
   activeDeadlineSeconds: 240
   ttlSecondsAfterFinished: 3600
   template:
-    {{- include "lockstead.hookPod" . | nindent 4 }}
+    {{- include "lockstead.jobPod" (list . "hook") | nindent 4 }}
       containers:
         - name: remove-members
           {{- include "lockstead.hookContainer" . | nindent 10 }}
