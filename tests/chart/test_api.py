@@ -225,7 +225,7 @@ def test_the_service_monitor_has_a_key_and_the_labels_that_the_alerts_use(releas
     [service] = [service for service in objects["Service"] if wanted <= service["metadata"]["labels"].items()]
     assert service["spec"]["publishNotReadyAddresses"]
 
-    secrets = {secret["metadata"]["name"]: secret["data"] for secret in objects["Secret"]}
+    secrets = {secret["metadata"]["name"]: secret.get("data") for secret in objects["Secret"]}
     key, ca = endpoint["authorization"]["credentials"], endpoint["tlsConfig"]["ca"]["secret"]
     assert list(secrets[key["name"]]) == [key["key"]]
     assert list(secrets[ca["name"]]) == [ca["key"]]
