@@ -221,7 +221,7 @@ mod tests {
         };
         let began = Instant::now();
         let dialed = timeout(Duration::from_millis(1_750), names.connect("n:7", open)).await;
-        let dialed = dialed.map_or_else(|_| Ok("timed out".to_owned()), |dialed| dialed);
+        let dialed = dialed.unwrap_or_else(|_| Ok("timed out".to_owned()));
         (dialed.unwrap_or_else(|error| error.to_string()), began.elapsed().as_millis())
     }
 
