@@ -2,7 +2,11 @@
 
 use lockstead_client::api::{MemberBody, MemberVitals};
 
-use super::{Views, advice, answers, cause, facts_of, health, leader, measured, no_cluster, role};
+use super::description::{advice, cause, facts_of, leader, no_cluster};
+use super::health::health;
+use super::members::{answers, role};
+use super::views::Views;
+use super::vitals::measured;
 use crate::output::{Cell, Column, Screen, Tone, addresses_in, escaped, facts, listing, with_addresses};
 
 /// The whole output of `status`.

@@ -1,0 +1,168 @@
+//! The nodes' views of their cluster: the best one, and how the others differ from it.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use lockstead_client::api::{ClusterAnswer, MemberVitals, UnhealthyMember};
+use lockstead_client::{CallError, Client, Endpoint, Reply};
+use serde::Deserialize;
+
+use super::health::{has_unhealthy_leader, nodes, silent, voters_surely_missing};
+use super::members::{NewRoles, new_roles};
+use super::overload;
+use crate::options::{ApiArgs, client};
+use crate::output::{Failure, escaped};
+use crate::runtime::print_refusal;
+
+/// How long a node may take to send its view of the cluster. It answers without asking other nodes.
+pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// The nodes' views of their cluster.
+pub(super) struct Views {
+    /// The leader's view if it is available, because only the leader knows the lag of the other members.
+    pub(super) best: Reply<ClusterAnswer>,
+    /// The measurements of the node that sent `best`.
+    pub(super) vitals: Vec<MemberVitals>,
+    pub(super) unhealthy: Vec<UnhealthyMember>,
+    pub(super) new_roles: NewRoles,
+    /// The response of each endpoint.
+    all: Vec<(Endpoint, Result<Reply<ClusterAnswer>, CallError>)>,
+}
+
+/// The part of a view that nodes of earlier releases don't send.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Measured {
+    pub(super) vitals: Vec<MemberVitals>,
+    unhealthy: Vec<UnhealthyMember>,
+}
+
+impl Views {
+    /// Asks all endpoints at once. If none answers, tries them in turn until `--timeout` is over.
+    pub(super) async fn ask(api: &ApiArgs) -> Result<Self, Failure> {
+        let (client, time_max) = (client(&api.nodes)?, api.nodes.timeout.min(ANSWER_TIME_MAX));
+        let asking = client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, time_max));
+        let all: Vec<_> = client.endpoints().iter().cloned().zip(join_all(asking).await).collect();
+        let answers = all.iter().filter_map(|(_, response)| response.as_ref().ok());
+        let best = match answers.max_by_key(|reply| rank(&reply.outcome)) {
+            Some(reply) => reply.clone(),
+            None => client.cluster().await.map_err(|error| print_refusal(error, api))?,
+        };
+        let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
+        let Measured { vitals, mut unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
+        let replies = all.iter().filter_map(|(_, response)| response.as_ref().ok());
+        for own in
+            replies.filter(|reply| reply.outcome.cluster_id == best.outcome.cluster_id).filter_map(own_disk_trouble)
+        {
+            unhealthy.retain(|member| member.id != own.id);
+            unhealthy.push(own);
+        }
+        unhealthy.sort_by_key(|member| member.id);
+        adopt_leaders_verdict(&mut best.outcome, &vitals);
+        Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, all })
+    }
+
+    /// Whether the cluster has a healthy leader and a quorum.
+    pub(super) fn can_grant(&self) -> bool {
+        let cluster = &self.best.outcome;
+        let is_led = cluster.leader.is_some() && !has_unhealthy_leader(cluster, &self.unhealthy);
+        is_led && voters_surely_missing(cluster, &self.new_roles) == 0 && cluster.founders == 0
+    }
+
+    pub(super) fn overloads(&self) -> Vec<String> {
+        overload::lines(self.all.iter().filter_map(|(_, response)| response.as_ref().ok()).chain([&self.best]))
+    }
+
+    /// One line for each endpoint that has a different view, or that does not answer.
+    pub(super) fn others(&self) -> String {
+        let lines = self.all.iter().filter_map(|(endpoint, response)| match response {
+            Ok(reply) => difference(&self.best.outcome, &reply.outcome),
+            Err(CallError::Unreachable { last }) => Some(format!("no answer from {}", escaped(last))),
+            Err(error) => Some(format!("no answer from {endpoint}: {}", escaped(&error.to_string()))),
+        });
+        let lines: Vec<_> = lines.collect();
+        if lines.is_empty() { String::new() } else { format!("\n\n{}", lines.join("\n")) }
+    }
+}
+
+/// Only a node itself knows that its data is lost. For the others it is silent.
+fn own_disk_trouble(reply: &Reply<ClusterAnswer>) -> Option<UnhealthyMember> {
+    let Measured { unhealthy, .. } = serde_json::from_slice(&reply.body).ok()?;
+    unhealthy.into_iter().find(|member| member.id == reply.outcome.node_id && member.reason == "disk")
+}
+
+/// Marks the members as reachable or not as the leader sees them. The cluster's health depends on that, even if the
+/// view came from a follower.
+pub(super) fn adopt_leaders_verdict(cluster: &mut ClusterAnswer, vitals: &[MemberVitals]) {
+    for member in &mut cluster.members {
+        let answers = vitals.iter().find(|vitals| vitals.id == member.id).and_then(|vitals| vitals.answers_leader);
+        if answers.is_some() && answers != member.reachable {
+            (member.reachable, member.last_contact_ms) = (answers, None);
+        }
+    }
+}
+
+/// The sort key for views. A leader's view ranks highest, then that of a node that knows a leader, then the newest.
+fn rank(cluster: &ClusterAnswer) -> (bool, bool, u64, u64) {
+    (cluster.leader == Some(cluster.node_id), cluster.leader.is_some(), cluster.term, cluster.applied)
+}
+
+async fn of_the_leader(client: &Client, seen: &ClusterAnswer, time_max: Duration) -> Option<Reply<ClusterAnswer>> {
+    client.cluster_at(&leader_endpoint(seen, client.endpoints())?, time_max).await.ok()
+}
+
+/// The endpoint of a follower's leader. A member's address has no scheme, so it gets that of the `given` endpoints.
+fn leader_endpoint(seen: &ClusterAnswer, given: &[Endpoint]) -> Option<Endpoint> {
+    let leader = seen.leader.filter(|leader| *leader != seen.node_id)?;
+    let endpoint: Endpoint = seen.members.iter().find(|member| member.id == leader)?.api.parse().ok()?;
+    Some(if given.iter().any(Endpoint::is_tls) { endpoint.over_tls() } else { endpoint })
+}
+
+/// Describes how a node's view differs from the best one.
+fn difference(best: &ClusterAnswer, view: &ClusterAnswer) -> Option<String> {
+    let node = view.node_id;
+    if view.cluster_id != best.cluster_id {
+        let other = view
+            .cluster_id
+            .as_deref()
+            .map_or_else(|| "no cluster yet".to_owned(), |id| format!("cluster {}", escaped(id)));
+        return Some(format!("node {node} at {} belongs to {other}", escaped(&view.peer)));
+    }
+    let leader = (view.leader != best.leader).then(|| match view.leader {
+        Some(leader) => format!("takes node {leader} for the leader"),
+        None => "has not heard from a leader".to_owned(),
+    });
+    let lost: Vec<_> = silent(view).difference(&silent(best)).copied().collect();
+    let lost = (!lost.is_empty()).then(|| format!("gets no answer from {}", nodes(&lost)));
+    let differences: Vec<_> = leader.into_iter().chain(lost).collect();
+    (!differences.is_empty()).then(|| format!("node {node} {}", differences.join(", and ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::status::example::two_nodes;
+
+    #[test]
+    fn the_leader_is_asked_over_tls_if_the_follower_was() {
+        let seen = ClusterAnswer { node_id: 2, ..two_nodes() };
+        for (given, expected) in [("https://h2:1", "https://h1:1"), ("h2:1", "http://h1:1")] {
+            assert_eq!(leader_endpoint(&seen, &[given.parse().unwrap()]).unwrap().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn a_node_that_sees_it_differently_says_how() {
+        let best = two_nodes();
+        assert_eq!(difference(&best, &best), None);
+        let mut view = ClusterAnswer { node_id: 3, leader: None, ..two_nodes() };
+        view.members[0].reachable = Some(false);
+        assert_eq!(
+            difference(&best, &view).unwrap(),
+            "node 3 has not heard from a leader, and gets no answer from node 1"
+        );
+        let stranger = ClusterAnswer { node_id: 3, cluster_id: Some("d".into()), ..best.clone() };
+        assert_eq!(difference(&best, &stranger).unwrap(), "node 3 at h1:2 belongs to cluster d");
+        assert_eq!(nodes(&[2, 3, 4]), "nodes 2, 3 and 4");
+    }
+}
