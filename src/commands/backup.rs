@@ -3,12 +3,14 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use lockstead_client::CallError;
 use lockstead_client::api::rfc3339;
 use lockstead_core::{Fence, HoldOff, Level};
 use lockstead_raft::{Backup, BackupMember};
+use rustix::fs::FileType;
 use serde_json::{Value, json};
 
 use crate::options::{ApiArgs, client};
@@ -24,7 +26,7 @@ To restore it, see the options of `lockstead serve`.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Save a backup to a file. It comes from the first node that can provide one.
+    /// Save what the cluster has committed to a file. Without a quorum, save the newest state, and warn of its age.
     Save(BackupSaveArgs),
     /// Show what is in a backup.
     Inspect(BackupInspectArgs),
@@ -61,19 +63,35 @@ pub(crate) fn run(command: BackupCommand) -> Result<Exit, Failure> {
 async fn save(args: BackupSaveArgs) -> Result<Exit, Failure> {
     let BackupSaveArgs { file, force, api } = args;
     may_be_written(&file, force)?;
-    let bytes = ask(&api, client(&api.nodes)?.backup_up_to(Level::NEWEST.0)).await?;
+    let (bytes, age) = ask(&api, Box::pin(client(&api.nodes)?.backup_with_age(Level::NEWEST.0))).await?;
     let backup = Backup::decode(&bytes).map_err(|error| {
         let endpoint = api.nodes.endpoints.first().map(ToString::to_string).unwrap_or_default();
         Failure::from(CallError::NotUnderstood { endpoint, why: error.to_string() })
     })?;
+    if age != Some(Duration::ZERO) {
+        must_not_lose_changes(&file, &backup)?;
+    }
     write(&file, &bytes, force).map_err(|error| not_written(&file, &error))?;
-    show(&backup, api.json).await
+    let mut json = json_of(&backup);
+    json["age_ms"] = json!(age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)));
+    show(&backup, api.json.then_some(json)).await
+}
+
+/// Keeps a scheduled job from replacing its last good backup with the state of a node that has long been cut off.
+fn must_not_lose_changes(file: &Path, backup: &Backup) -> Result<(), Failure> {
+    match read_backup(file) {
+        Ok(there) if there.cluster_id == backup.cluster_id && there.built_at > backup.built_at => {
+            let advice = "Give the endpoints of all nodes, or another file";
+            Err(Failure::new(Exit::Unavailable, format!("{} has a newer state, and is kept. {advice}", file.display())))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
 }
 
 /// Refuses a path that is not a regular file. The backup is written under another name and then renamed, which would
 /// replace a device such as /dev/null.
 fn may_be_written(file: &Path, force: bool) -> Result<(), Failure> {
-    if file == Path::new("-") {
+    if file == Path::new("-") || is_stdout(file) {
         return Err(Failure::usage("a backup is written to a file, not to stdout; ./- is a file"));
     }
     match file.metadata() {
@@ -81,6 +99,12 @@ fn may_be_written(file: &Path, force: bool) -> Result<(), Failure> {
         Ok(_) if !force => Err(exists(file)),
         Ok(_) | Err(_) => Ok(()),
     }
+}
+
+/// Whether stdout is redirected to this file. Then /dev/stdout passes for a regular file.
+fn is_stdout(file: &Path) -> bool {
+    let (Ok(file), Ok(stdout)) = (rustix::fs::stat(file), rustix::fs::fstat(io::stdout())) else { return false };
+    FileType::from_raw_mode(file.st_mode).is_file() && (file.st_dev, file.st_ino) == (stdout.st_dev, stdout.st_ino)
 }
 
 /// Writes a file atomically and durably. An existing file is replaced only with `force`.
@@ -111,11 +135,11 @@ fn exists(file: &Path) -> Failure {
 
 async fn inspect(args: BackupInspectArgs) -> Result<Exit, Failure> {
     let backup = read_backup(&args.file).map_err(Failure::usage)?;
-    show(&backup, args.json).await
+    show(&backup, args.json.then(|| json_of(&backup))).await
 }
 
-async fn show(backup: &Backup, as_json: bool) -> Result<Exit, Failure> {
-    let text = if as_json { json_of(backup).to_string() } else { fitted(&description(backup)) };
+async fn show(backup: &Backup, json: Option<Value>) -> Result<Exit, Failure> {
+    let text = json.map_or_else(|| fitted(&description(backup)), |json| json.to_string());
     print(text.as_bytes()).await?;
     Ok(Exit::Done)
 }

@@ -16,7 +16,7 @@ use crate::harness::node::LOCKSTEAD;
 
 const STORAGE: i32 = 11;
 
-fn must_say_that_its_data_is_lost(api: Api, what: &str) {
+pub(crate) fn must_say_that_its_data_is_lost(api: Api, what: &str) {
     eventually("the node says why it is not ready", secs(20), || {
         let answer = api.read("/readyz").ok().filter(|answer| answer.status == 503)?;
         let why = answer.string("message");

@@ -49,6 +49,7 @@ mod secure;
 mod sharing;
 mod slow_clients;
 mod snapshots;
+mod stale_backups;
 mod stale_tokens;
 mod stalls;
 mod strain;

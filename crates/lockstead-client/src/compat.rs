@@ -141,7 +141,7 @@ impl Client {
     /// [`Client::backup_up_to`] level 1.
     #[doc(hidden)]
     pub async fn backup(&self) -> Result<Bytes, CallError> {
-        self.backup_at_default_level().await
+        self.backup_up_to(1).await
     }
 
     /// Whether one node is ready to serve. [`Client::unready_at`] also says why not.

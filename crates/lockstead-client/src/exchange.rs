@@ -15,7 +15,7 @@ use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilde
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{CaptureConnection, HttpConnector, capture_connection};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use lockstead_api::{CLUSTER_HEADER, LEADER_HEADER, REQUEST_GRACE_MS};
+use lockstead_api::{AGE_HEADER, CLUSTER_HEADER, LEADER_HEADER, REQUEST_GRACE_MS};
 use lockstead_core::units::in_words;
 use rustls::{AlertDescription, CertificateError, RootCertStore};
 use socket2::SockRef;
@@ -136,6 +136,8 @@ pub(crate) struct Response {
     pub(crate) leader: Option<Endpoint>,
     /// The lineage that the node belongs to.
     pub(crate) cluster: Option<Arc<str>>,
+    /// The header [`AGE_HEADER`] of a backup.
+    pub(crate) age: Option<Box<HeaderValue>>,
     /// The time just before the request was sent.
     pub(crate) sent: Moment,
 }
@@ -143,7 +145,7 @@ pub(crate) struct Response {
 impl Response {
     /// The response to one operation of this batch, with the headers of the batch.
     pub(crate) fn with(&self, status: StatusCode, body: Bytes) -> Self {
-        Self { status, body, leader: self.leader.clone(), cluster: self.cluster.clone(), sent: self.sent }
+        Self { status, body, leader: self.leader.clone(), cluster: self.cluster.clone(), age: None, sent: self.sent }
     }
 }
 
@@ -271,13 +273,14 @@ impl Exchange {
         };
         let response = response.await.map_err(|error| send_error(&error))?;
         let (status, leader, cluster) = (response.status(), leader(&response), cluster(&response));
+        let age = response.headers().get(AGE_HEADER).cloned().map(Box::new);
         if sending.connection == Connection::Streaming && is_event_stream(&response) {
             *sending.stream.lock().unwrap_or_else(PoisonError::into_inner) = Some(response.into_body());
-            return Ok(Response { status, body: Bytes::new(), leader, cluster, sent });
+            return Ok(Response { status, body: Bytes::new(), leader, cluster, age, sent });
         }
         let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
         let body = body.map_err(|error| SendError::Broken(format!("the answer broke off: {error}")))?;
-        Ok(Response { status, body: body.to_bytes(), leader, cluster, sent })
+        Ok(Response { status, body: body.to_bytes(), leader, cluster, age, sent })
     }
 }
 

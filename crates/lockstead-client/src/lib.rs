@@ -156,6 +156,7 @@ mod lock;
 mod acquire;
 mod admission;
 mod backoff;
+mod backup;
 mod batch_reply;
 mod batches;
 pub mod blocking;

@@ -1,12 +1,10 @@
 //! Calls about the level of a cluster.
 
-use bytes::Bytes;
 use hyper::StatusCode;
-use lockstead_api::{BACKUP_PATH, FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
+use lockstead_api::{FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
 
-use crate::client::{Client, of_a_read, plan, post, read, refused};
+use crate::client::{Client, plan, post, read, refused};
 use crate::error::CallError;
-use crate::exchange::Call;
 use crate::outcome::Reply;
 
 impl Client {
@@ -27,32 +25,6 @@ impl Client {
         let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await?;
         match decided.response.status {
             StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
-            _ => Err(refused(&decided)),
-        }
-    }
-
-    /// The bytes of a backup file, from the first node that can give one. The backup keeps the level of its cluster, up
-    /// to `level_max`: give the highest level that the program which will restore it can read.
-    ///
-    /// # Errors
-    /// [`CallError`], never an unknown outcome.
-    pub async fn backup_up_to(&self, level_max: u8) -> Result<Bytes, CallError> {
-        let call = Call::get_any(format!("{BACKUP_PATH}?level={level_max}"));
-        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.response.status {
-            StatusCode::OK => Ok(decided.response.body),
-            // A node of version 0.1.0 takes no query here, and its cluster is at level 1.
-            StatusCode::BAD_REQUEST => self.backup_at_default_level().await,
-            _ => Err(refused(&decided)),
-        }
-    }
-
-    /// Asks for a backup without naming a level. A node takes that for level 1.
-    pub(crate) async fn backup_at_default_level(&self) -> Result<Bytes, CallError> {
-        let call = Call::get_any(BACKUP_PATH);
-        let decided = self.tries_of_a_long_call().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.response.status {
-            StatusCode::OK => Ok(decided.response.body),
             _ => Err(refused(&decided)),
         }
     }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join4};
+use futures::future::{join, join5};
 use lockstead_core::Caller;
 use lockstead_raft::Replica;
 use tokio::net::{TcpListener, TcpStream};
@@ -84,7 +84,8 @@ pub async fn serve_with_redis<N: Node>(
         };
         join(accept_all(listener, &connections, &gate, serve), redis.shed_clients_without_leader()).await;
     };
-    shutdown.run_until_cancelled(join4(http, redis, measuring, gate.watch_load(&workers, &metrics))).await;
+    let load = gate.watch_load(&workers, &metrics);
+    shutdown.run_until_cancelled(join5(http, redis, measuring, load, service.track_state_age())).await;
     workers.finish().await;
     Ok(())
 }

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use lockstead_api::{
-    BREAK_PATH, ErrorBody, ErrorCode, FORGET_JOB_PATH, PAUSE_JOB_PATH, RESET_JOB_PATH, RESUME_JOB_PATH,
+    BREAK_PATH, ErrorBody, ErrorCode, FORGET_JOB_PATH, PAUSE_JOB_PATH, RESET_JOB_PATH, RESUME_JOB_PATH, Refusal,
 };
 use lockstead_core::{Caller, Target, Verb};
 use lockstead_raft::Role;
@@ -110,7 +110,7 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
         (request.extensions().get::<Sender>().copied().unwrap_or_default(), request.method().clone());
     let by = identify(shared, route.need, sender, request.headers())?;
     shared.gate.count(sender.ip(), &by, 1);
-    let admitted = admit(shared, route.need, &by).await;
+    let admitted = admit(shared, route.need, &by).await.map_err(|refused| with_advice(route.need, refused));
     let mut line = None;
     if route.is_audited() {
         // Begin the line now, so that it is written even if the client leaves. The handler fills in the object.
@@ -164,4 +164,16 @@ async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(
         Need::Backup => Box::pin(shared.gate.check(by, Verb::Read, Target::Cluster)).await,
         Need::Admin => Box::pin(shared.gate.check(by, Verb::Admin, Target::Cluster)).await,
     }
+}
+
+/// Says how to get a backup if its API key can't be checked. This node's own table won't do: the key may be revoked.
+fn with_advice(need: Need, refused: Refused) -> Refused {
+    let mut refusal = Refusal::from(refused);
+    let error = &mut refusal.body.error;
+    if need == Need::Backup && matches!(error.code, ErrorCode::NoLeader | ErrorCode::CatchingUp) {
+        "this node can't check an API key without a leader. For a backup without a quorum, use the admin certificate \
+         (--cert admin.pem)"
+            .clone_into(&mut error.message);
+    }
+    refusal.into()
 }

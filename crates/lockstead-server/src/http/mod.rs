@@ -8,7 +8,8 @@
 //! 4. The handler reads the `body`, asks the node, and makes its `response`.
 //!
 //! Handlers share one `state`. `streams` sends server-sent events, `scheduled` computes the period of an acquire with a
-//! schedule, and `name_search` filters lists. `starting` stands in for all of this until the node has opened its data.
+//! schedule, and `name_search` filters lists. `state_age` knows how old a backup may be. `starting` stands in for all of
+//! this until the node has opened its data.
 
 mod access;
 mod body;
@@ -25,6 +26,7 @@ mod scheduled;
 mod service;
 mod starting;
 mod state;
+mod state_age;
 mod streams;
 
 pub(crate) use connection::serve_connection;

@@ -59,6 +59,11 @@ impl<N: Node> HttpService<N> {
         Self { router: routes::router(Arc::clone(&shared)), unsent: Unsent::default(), shared }
     }
 
+    /// Keeps track of how old a backup from this node may be, until the future is dropped.
+    pub(crate) async fn track_state_age(&self) {
+        self.shared.state_age.keep_low(&self.shared.node).await;
+    }
+
     /// Handles one request of the connection that `activity` belongs to.
     ///
     /// # Errors

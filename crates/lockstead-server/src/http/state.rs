@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::leader_headers::LeaderHeaders;
 use super::response::{self, HttpResult};
+use super::state_age::StateAge;
 use super::streams::Streams;
 use crate::config::{ServerConfig, waits_max};
 use crate::gate::{Gate, WaitPermit};
@@ -52,6 +53,7 @@ pub(super) struct Shared<N> {
     /// Each search of a schedule takes a turn here.
     pub(super) searches: Pager,
     pub(super) streams: Streams,
+    pub(super) state_age: StateAge,
     /// Cancelled once the server stops.
     pub(super) shutdown: CancellationToken,
     pub(super) leader_headers: LeaderHeaders,
@@ -82,6 +84,7 @@ impl<N: Locks> Shared<N> {
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
             searches: Pager::new(SEARCHED_BYTES_PER_SECOND).with_burst(SEARCH_BURST),
             streams: Streams::new(waits_max(config.connections_max)),
+            state_age: StateAge::default(),
             leader_headers: LeaderHeaders::default(),
             loopback_names: address.to_canonical().is_loopback().then(|| config.names.clone()),
             node,

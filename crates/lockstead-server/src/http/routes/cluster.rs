@@ -10,8 +10,8 @@ use axum::http::{Method, Uri};
 use axum::response::IntoResponse;
 use axum::routing::{get, post};
 use lockstead_api::{
-    BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, MemberVitals, SNAPSHOT_PATH, SnapshotAnswer,
-    UnhealthyMember,
+    AGE_HEADER, BACKUP_PATH, CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, MemberVitals, SNAPSHOT_PATH,
+    SnapshotAnswer, UnhealthyMember,
 };
 use lockstead_core::level::ANNOUNCED_VERSION;
 use lockstead_core::{Caller, Level};
@@ -62,7 +62,9 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes::<Nothing>(&json!({}))
         .responds::<SnapshotAnswer>(&json!({"index": 39, "built_at": 40, "purged_to": 39, "bytes": 122}))
         .fails_with(&[]);
-    let about = "Get a backup: the highest fencing token and similar data, but no locks. See `lockstead backup save`.";
+    let about = "Get a backup: the highest fencing token and similar data, but no locks. See `lockstead backup save`. \
+                 The header `lockstead-age-ms` is 0 if it has all that was committed. If no leader confirms that within \
+                 2 s, the header says how old its state may be, or `unknown`.";
     routes
         .add(Need::Backup, Method::GET, BACKUP_PATH, about, get(backup::<N>))
         .takes_parameter(
@@ -133,9 +135,13 @@ async fn snapshot<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Reque
     }
 }
 
-async fn backup<N: Admin>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
+async fn backup<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let (node, level_max) = (shared.node.clone(), level_max(request.uri())?);
-    shared.pager.dump(&by, move || Ok(([(CONTENT_TYPE, OCTETS)], node.back_up_for(level_max)?).into_response())).await
+    // Not the standard header `age`: caches add to that, and it can't say that the age is not known.
+    let age = shared.state_age.after_catching_up(&node).await;
+    let age = [(AGE_HEADER, age.map_or_else(|| "unknown".to_owned(), |age| age.as_millis().to_string()))];
+    let make = move || Ok(([(CONTENT_TYPE, OCTETS)], age, node.back_up_for(level_max)?).into_response());
+    shared.pager.dump(&by, make).await
 }
 
 /// The highest level that the caller of a backup can read.
