@@ -265,6 +265,8 @@ groups:
         # Nearly full now, or full within a day at the growth of the last six hours. A disk that is mostly empty is left
         # out of that forecast, because a new node grows fast at first. The last values count for an hour, so that the
         # alert outlasts a node that has stopped on its full disk.
+        # One large write bends the forecast for hours. So the disk must still fill at that rate, or have done so in two
+        # separate periods, as it does with growth in bursts.
         expr: |
           last_over_time(lockstead_disk_free_bytes{job="lockstead"}[1h])
             / last_over_time(lockstead_disk_capacity_bytes{job="lockstead"}[1h]) < 0.05
@@ -272,6 +274,13 @@ groups:
           last_over_time(lockstead_disk_free_bytes{job="lockstead"}[1h])
             / last_over_time(lockstead_disk_capacity_bytes{job="lockstead"}[1h]) < 0.6
           and predict_linear(lockstead_disk_free_bytes{job="lockstead"}[6h], 86400) < 0
+          and (
+            predict_linear(lockstead_disk_free_bytes{job="lockstead"}[10m], 86400) < 0
+            or
+            lockstead_disk_free_bytes{job="lockstead"} + 12 * delta(lockstead_disk_free_bytes{job="lockstead"}[2h]) < 0
+            and lockstead_disk_free_bytes{job="lockstead"}
+              + 12 * delta(lockstead_disk_free_bytes{job="lockstead"}[2h] offset 3h) < 0
+          )
         for: 15m
         labels:
           severity: critical

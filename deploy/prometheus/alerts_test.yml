@@ -710,7 +710,8 @@ tests:
               summary: "The log of a:1 of main is not shortened: 572.2MiB"
               runbook: docs/operations.md#full-disk
 
-  - name: one node's data doubled within six hours; another's did, and is small; a third's grows slowly
+  # These cases share a group, because each of its hours takes a second.
+  - name: one node's data doubled in six hours, another's is small, a third's grows slowly; disks fill, or get one write
     interval: 4m
     input_series:
       - series: up{job="lockstead", cluster="main", instance="a:1"}
@@ -721,14 +722,41 @@ tests:
         values: "1000000+300000x170"
       - series: lockstead_disk_bytes{job="lockstead", cluster="main", instance="slow:1"}
         values: "5000000000+10000000x170"
+      # One large write after six hours, on a disk that has weeks left.
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="step:1"}
+        values: "80000-4x89 30000-4x80"
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="step:1"}
+        values: "100000x170"
+      # The same, soon after the first scrape.
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="young:1"}
+        values: "80000x5 30000x164"
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="young:1"}
+        values: "100000x170"
+      # From the sixth hour on, it fills within 200 minutes.
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="fast:1"}
+        values: "50000x89 50000-1000x49 1000x30"
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="fast:1"}
+        values: "100000x170"
+      # From the fifth hour on, it fills in hourly steps, within 17 hours.
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="hourly:1"}
+        values: "50000x74 47000x14 44000x14 41000x14 38000x14 35000x14 32000x14 29000x14"
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="hourly:1"}
+        values: "100000x170"
     promql_expr_test:
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", instance!~"fast:1|hourly:1"})
         eval_time: 6h45m
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", instance!~"fast:1|hourly:1"})
         eval_time: 7h15m
         exp_samples: [{labels: '{alertname="LocksteadDiskGrows", instance="a:1"}', value: 1}]
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", instance!~"fast:1|hourly:1"})
         eval_time: 11h
+      # The whole hours for which each disk has paged by then: `fast` began well before it was full.
+      - expr: |
+          floor(sum by (instance) (count_over_time(ALERTS{alertname="LocksteadDiskFullSoon", alertstate="firing"}[11h:1m])) / 60)
+        eval_time: 11h
+        exp_samples:
+          - {labels: '{instance="fast:1"}', value: 3}
+          - {labels: '{instance="hourly:1"}', value: 1}
 
   - name: three clusters hold more than four fifths of the locks or bytes that they may, one just as many
     interval: 15s
