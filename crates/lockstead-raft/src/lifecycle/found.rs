@@ -1,9 +1,11 @@
 //! The founding of a cluster, from nothing or from a backup.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use lockstead_core::{ClusterId, HoldOff, Level, NodeId, Residue, WallTime};
+use tokio::sync::watch;
 
 use super::backup::Backup;
 use super::lineage::{Begun, LineageError, NewLineage};
@@ -27,17 +29,25 @@ pub enum RestoreError {
     Bootstrap(String),
 }
 
-/// The part of an empty node that founds a cluster, or tells the other empty nodes who should.
+/// The part of an empty node that founds a cluster, or tells the other empty nodes who should. Later it keeps what
+/// the node learns of clusters that others have founded.
 pub(crate) struct Founder {
     node: Arc<Node>,
     /// The id of the node that should found the cluster, or 0 for none.
     named: AtomicU64,
     bootstrapping: AtomicBool,
+    /// The ids of separate clusters, by the address at which each was found.
+    pub(crate) other_clusters: watch::Sender<BTreeMap<String, ClusterId>>,
 }
 
 impl Founder {
     pub(crate) fn new(node: Arc<Node>) -> Self {
-        Self { node, named: AtomicU64::new(0), bootstrapping: AtomicBool::new(false) }
+        Self {
+            node,
+            named: AtomicU64::new(0),
+            bootstrapping: AtomicBool::new(false),
+            other_clusters: watch::Sender::default(),
+        }
     }
 
     /// The node that should found the cluster, as long as this node is empty.

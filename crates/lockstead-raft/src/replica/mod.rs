@@ -7,6 +7,7 @@
 mod service;
 mod start;
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
@@ -302,6 +303,17 @@ impl Replica {
     /// Notes which node this empty node expects to found the cluster. [`Replica::view`] shows it as `founder`.
     pub fn name_founder(&self, founder: Option<NodeId>) {
         self.founder.name_founder(founder);
+    }
+
+    /// Notes the separate clusters that this node has found, each by its address. They are only reported.
+    pub fn note_other_clusters(&self, found: BTreeMap<String, ClusterId>) {
+        self.founder.other_clusters.send_replace(found);
+    }
+
+    /// The clusters of the last [`Replica::note_other_clusters`].
+    #[must_use]
+    pub fn other_clusters(&self) -> BTreeMap<String, ClusterId> {
+        self.founder.other_clusters.borrow().clone()
     }
 
     /// Founds a cluster that expects `founders` nodes, including this one. The cluster grants nothing until more than
