@@ -1,6 +1,6 @@
 # Alerts on a cluster of Lockstead. They need the labels of scrape.yml: job="lockstead" and `cluster`.
 #
-# severity: critical = locks are not served, or the next fault stops them: wake somebody;
+# severity: critical = locks are not served or not safe, or the next fault stops them: wake somebody;
 #           warning  = something is wrong that the cluster still bears: look at it today;
 #           info     = depends on what the locks are used for: keep, change or drop it.
 # runbook:  what it means and what to do.
@@ -68,6 +68,20 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }}: no Lockstead node leads; no lock is granted or renewed"
           runbook: docs/operations.md#locks-not-served
+
+      - alert: LocksteadSeparateClusters
+        # A node has found another cluster in its --join. Or several nodes lead, which also shows clusters whose nodes
+        # have no --join, or are older. Clusters that are meant to be separate need their own values of `cluster`.
+        expr: |
+          max by (cluster) (lockstead_other_clusters{job="lockstead"}) > 0
+          or sum by (cluster) (lockstead_leading{job="lockstead"}) > 1
+        # Longer than a former leader takes to notice.
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.cluster }}: the Lockstead nodes belong to separate clusters, which can grant the same lock"
+          runbook: docs/operations.md#separate-clusters
 
       - alert: LocksteadMemberUnreachable
         # Known to the leader: also of a node that Prometheus reaches, and of one that it was never told of.

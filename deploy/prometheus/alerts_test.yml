@@ -642,6 +642,46 @@ tests:
               summary: "a:1 of main: p99 log sync latency is 389.3ms"
               runbook: docs/operations.md#slow-disk-or-network
 
+  - name: one node finds another cluster, two nodes lead for good, and two for a moment; each label has its own leader
+    interval: 15s
+    input_series:
+      - series: up{job="lockstead", cluster="found", instance="a:1"}
+        values: "1x40"
+      - series: lockstead_leading{job="lockstead", cluster="found", instance="a:1"}
+        values: "1x40"
+      - series: lockstead_other_clusters{job="lockstead", cluster="found", instance="a:1"}
+        values: "0x7 2x32"
+      - series: lockstead_leading{job="lockstead", cluster="twice", instance="b:1"}
+        values: "1x40"
+      - series: lockstead_leading{job="lockstead", cluster="twice", instance="c:1"}
+        values: "0x7 1x32"
+      - series: lockstead_leading{job="lockstead", cluster="main", instance="d:1"}
+        values: "1x9 0x30"
+      - series: lockstead_leading{job="lockstead", cluster="main", instance="e:1"}
+        values: "0x8 1x31"
+      - series: lockstead_other_clusters{job="lockstead", cluster="main", instance="e:1"}
+        values: "0x40"
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 2m45s
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 3m15s
+        exp_samples:
+          - {labels: '{alertname="LocksteadSeparateClusters", cluster="found"}', value: 1}
+          - {labels: '{alertname="LocksteadSeparateClusters", cluster="twice"}', value: 1}
+    alert_rule_test:
+      - alertname: LocksteadSeparateClusters
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: found}
+            exp_annotations:
+              summary: "found: the Lockstead nodes belong to separate clusters, which can grant the same lock"
+              runbook: docs/operations.md#separate-clusters
+          - exp_labels: {severity: critical, cluster: twice}
+            exp_annotations:
+              summary: "twice: the Lockstead nodes belong to separate clusters, which can grant the same lock"
+              runbook: docs/operations.md#separate-clusters
+
   - name: one disk fills within a day, one has stopped its node, one has weeks left, and one is new
     interval: 1m
     input_series:

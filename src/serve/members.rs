@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use lockstead_client::api::ClusterAnswer;
 use lockstead_client::{Client, Endpoint};
 use lockstead_raft::Replica;
@@ -16,13 +16,18 @@ use tracing::warn;
 
 use super::config::ServeOptions;
 use super::own_name::HostNames;
-use super::{ASK_TIME_MAX, Addresses};
+use super::{ASK_TIME_MAX, Addresses, other_clusters};
 use crate::output::logging::STDERR;
 
 const POLL: Duration = Duration::from_secs(1);
 
-/// Follows the members' addresses. After each change, stores the host names, and warns of members that `--join` lacks.
+/// Keeps comparing `--join` with the cluster: it should have all members, and no node of another cluster.
 pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addresses) -> Infallible {
+    match join(follow_addresses(replica, options, own), other_clusters::watch(replica, options, own)).await {}
+}
+
+/// Follows the members' addresses. After each change, stores the host names, and warns of members that `--join` lacks.
+async fn follow_addresses(replica: &Replica, options: &ServeOptions, own: &Addresses) -> Infallible {
     let mut last = Vec::new();
     loop {
         let view = replica.view();

@@ -17,6 +17,7 @@ mod host;
 mod join;
 pub(crate) mod lineage;
 mod members;
+mod other_clusters;
 mod own_name;
 mod ready;
 mod restore;

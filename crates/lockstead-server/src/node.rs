@@ -1,5 +1,6 @@
 //! The traits through which the servers use a node, so that tests can replace the real one.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -145,6 +146,11 @@ pub trait Admin: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// As [`Replica::other_clusters`]. By default there are none.
+    fn other_clusters(&self) -> BTreeMap<String, ClusterId> {
+        BTreeMap::new()
+    }
+
     /// As [`Replica::readiness`].
     ///
     /// # Errors
@@ -288,6 +294,10 @@ impl Admin for Arc<Replica> {
 
     fn successors(&self) -> Vec<u64> {
         Replica::successors(self)
+    }
+
+    fn other_clusters(&self) -> BTreeMap<String, ClusterId> {
+        Replica::other_clusters(self)
     }
 
     fn readiness(&self) -> Result<(), NotReady> {

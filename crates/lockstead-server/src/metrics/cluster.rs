@@ -3,6 +3,7 @@
 //! Each scrape reads them from the node, which never blocks and writes no log entry. So the series of a removed member
 //! disappear.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -38,6 +39,8 @@ impl<N: Node> Collector for ClusterMetrics<N> {
         if let Ok(fence) = self.node.read_now(|table| table.last_fence().0) {
             gauges.gauge("last_fence", "The highest fencing token granted. Each grant raises it by one.", fence)?;
         }
+        let others: BTreeSet<_> = self.node.other_clusters().into_values().map(|id| id.0).collect();
+        gauges.gauge("other_clusters", "Separate clusters that answer at the addresses in --join.", others.len())?;
         gauges.addresses(&view.members)?;
         gauges.health(&view.members, &self.node.unhealthy())?;
         gauges.vitals(&self.node.vitals(&view))?;

@@ -147,6 +147,7 @@ async fn gauges_show_what_a_leader_knows_and_a_member_that_goes_takes_its_series
         "cooldowns 2",
         "longest_wait_seconds 2.5",
         "hold_off_seconds 1.5",
+        "other_clusters 0",
         r#"peer_healthy{peer="3",reason=""} 1"#,
         r#"peer_healthy{peer="4",reason="silent"} 0"#,
         r#"peer_healthy{peer="5",reason=""} 1"#,

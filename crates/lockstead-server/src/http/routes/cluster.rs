@@ -1,5 +1,6 @@
 //! The routes for a node's view of the cluster, for snapshots and for backups.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,6 +103,10 @@ struct View {
     /// The ids of the members that have an address of a removed member. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     successors: Vec<u64>,
+    /// The addresses in the answering node's `--join` that belong to other clusters, each with that cluster's id. Absent
+    /// if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    other_clusters: BTreeMap<String, String>,
     /// Absent unless the answering node is overloaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     overload: Option<Overload>,
@@ -115,6 +120,7 @@ async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Reques
         vitals: shared.node.vitals(&cluster),
         unhealthy: shared.node.unhealthy(),
         successors: shared.node.successors(),
+        other_clusters: shared.node.other_clusters().into_iter().map(|(at, id)| (at, id.to_string())).collect(),
         overload: shared.gate.load.overload(),
         cluster,
         bootstrapping,
