@@ -46,6 +46,7 @@ mod renewals;
 mod restarts;
 mod searches;
 mod secure;
+mod separate_clusters;
 mod sharing;
 mod slow_clients;
 mod snapshots;

@@ -3,6 +3,7 @@
 use lockstead_client::api::{ClusterAnswer, MemberBody, UnhealthyMember};
 use lockstead_core::units::in_words;
 
+use super::endpoints::Endpoints;
 use super::health::{health, voters_surely_missing};
 use super::members::{ANSWERS, API, LAG, NODE, NewRoles, PEER, ROLE, VERSION, member_table};
 use crate::output::{escaped, table};
@@ -12,12 +13,18 @@ Start the missing nodes on their own data. If that data is lost for good, see
   lockstead recover --help
 ";
 
-pub(super) fn description(cluster: &ClusterAnswer, new_roles: &NewRoles, unhealthy: &[UnhealthyMember]) -> String {
+pub(super) fn description(
+    cluster: &ClusterAnswer,
+    new_roles: &NewRoles,
+    unhealthy: &[UnhealthyMember],
+    endpoints: &Endpoints,
+) -> String {
     let Some(cluster_id) = &cluster.cluster_id else { return no_cluster(cluster) };
-    let facts = facts_of(cluster, cluster_id, health(cluster, new_roles, unhealthy));
+    let facts = facts_of(cluster, cluster_id, health(cluster, new_roles, unhealthy, endpoints));
     let facts = table(&facts.map(|(name, fact)| [name.to_owned(), fact]));
     let members = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, LAG, API, VERSION]);
-    format!("{facts}\n{}{}\n{members}", causes(cluster, unhealthy), advice(cluster, cluster_id, new_roles))
+    let separate = endpoints.separate_clusters(cluster).map(|text| format!("\n{text}\n")).unwrap_or_default();
+    format!("{facts}\n{separate}{}{}\n{members}", causes(cluster, unhealthy), advice(cluster, cluster_id, new_roles))
 }
 
 pub(super) fn members(cluster: &ClusterAnswer, new_roles: &NewRoles) -> String {
@@ -150,15 +157,18 @@ Start the missing nodes on their own data. If that data is lost for good, see
 node  role      answers            lag  api   version
 1     leader    yes                0    h1:1  0.1.0
 2     follower  not for 1 min 1 s  5    h2:1  0.1.0";
-        assert_eq!(description(&cluster, &NewRoles::new(), &[]), expected);
+        assert_eq!(description(&cluster, &NewRoles::new(), &[], &Endpoints::default()), expected);
         cluster.members[1].role = MemberRole::Learner;
-        assert_eq!(health(&cluster, &NewRoles::new(), &[]), "node 2 DOES NOT ANSWER, no more can be lost");
+        assert_eq!(
+            health(&cluster, &NewRoles::new(), &[], &Endpoints::default()),
+            "node 2 DOES NOT ANSWER, no more can be lost"
+        );
         cluster.hold_off_ms = 86_399_000;
-        let held_off = description(&cluster, &NewRoles::new(), &[]);
+        let held_off = description(&cluster, &NewRoles::new(), &[], &Endpoints::default());
         assert!(held_off.contains("NO LOCKS ARE GRANTED for another 23 h 59 min\n"), "{held_off}");
         assert!(held_off.contains("\n  lockstead hold-off end --confirm c\n\nnode"), "{held_off}");
         cluster.leader = None;
-        assert!(description(&cluster, &NewRoles::new(), &[]).contains("NO LEADER"));
+        assert!(description(&cluster, &NewRoles::new(), &[], &Endpoints::default()).contains("NO LEADER"));
         assert!(members(&cluster, &NewRoles::new()).starts_with("membership 3-7, leader none known\n"));
     }
 
@@ -167,11 +177,13 @@ node  role      answers            lag  api   version
         let mut cluster = two_nodes();
         cluster.members[1].role = MemberRole::Learner;
         let refused = [UnhealthyMember::new(2, "refused".to_owned(), "another\x1b cluster".to_owned())];
-        let shown = description(&cluster, &NewRoles::new(), &refused);
+        let shown = description(&cluster, &NewRoles::new(), &refused, &Endpoints::default());
         assert!(shown.contains("health      node 2 IS NOT HEALTHY, no more can be lost\n"), "{shown}");
         assert!(shown.contains("\n\nnode 2 (peer address h2:2): another") && !shown.contains('\x1b'), "{shown}");
         let stuck = [UnhealthyMember::new(1, "no_commit".to_owned(), String::new())];
-        assert!(health(&cluster, &NewRoles::new(), &stuck).starts_with("THE LEADER IS NOT HEALTHY"));
+        assert!(
+            health(&cluster, &NewRoles::new(), &stuck, &Endpoints::default()).starts_with("THE LEADER IS NOT HEALTHY")
+        );
     }
 
     #[test]

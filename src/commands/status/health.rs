@@ -5,18 +5,28 @@ use std::collections::BTreeSet;
 use lockstead_client::api::{ClusterAnswer, MemberRole, UnhealthyMember};
 use lockstead_core::units::in_words;
 
+use super::endpoints::Endpoints;
 use super::members::NewRoles;
 
 /// The one line that an operator looks for first.
-pub(super) fn health(cluster: &ClusterAnswer, new_roles: &NewRoles, unhealthy: &[UnhealthyMember]) -> String {
+pub(super) fn health(
+    cluster: &ClusterAnswer,
+    new_roles: &NewRoles,
+    unhealthy: &[UnhealthyMember],
+    endpoints: &Endpoints,
+) -> String {
+    if endpoints.has_other_clusters() {
+        return "SEPARATE CLUSTERS: the same lock can be granted twice".to_owned();
+    }
     let ailing: Vec<_> = unhealthy.iter().filter(|member| member.reason != "silent").map(|member| member.id).collect();
     let silent: Vec<_> = silent(cluster).into_iter().filter(|id| !ailing.contains(id)).collect();
     let troubles = [(silent, "DOES NOT ANSWER", "DO NOT ANSWER"), (ailing, "IS NOT HEALTHY", "ARE NOT HEALTHY")];
     let troubles = troubles.iter().filter(|(ids, ..)| !ids.is_empty());
     let troubles: Vec<_> = troubles
         .map(|(ids, one, more)| format!("{} {}", nodes(ids), if ids.len() == 1 { one } else { more }))
+        .chain(endpoints.trouble())
         .collect();
-    let may_go = match cluster.failures_tolerated {
+    let may_go = match endpoints.spare(cluster) {
         0 => "no more can be lost".to_owned(),
         1 => "1 more can be lost".to_owned(),
         more => format!("{more} more can be lost"),

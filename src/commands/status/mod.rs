@@ -1,9 +1,10 @@
 //! `lockstead status`.
 //!
-//! `views` asks the nodes, and `health` judges their answers. `description` is the text for a pipe, and `terminal` the
-//! layout for people. Both use the tables of `members` and `vitals`, and the lines of `overload`.
+//! `views` asks the nodes, and `endpoints` and `health` judge their answers. `description` is the text for a pipe, and
+//! `terminal` the layout for people. Both use the tables of `members` and `vitals`, and `overload`.
 
 mod description;
+mod endpoints;
 #[cfg(test)]
 mod example;
 mod health;
@@ -20,11 +21,11 @@ use lockstead_client::Client;
 pub(super) use self::health::voters_missing;
 use self::views::{ANSWER_TIME_MAX, Views};
 use crate::options::{ApiArgs, client};
-use crate::output::{Addresses, Exit, Failure, Screen, addresses_in};
+use crate::output::{Addresses, Exit, Failure, Screen, addresses_in, say};
 use crate::runtime::{block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
-Exit codes: 0 the cluster has a healthy leader and a quorum; 69 it doesn't, or nobody answers.
+Exit codes: 0 the cluster has a healthy leader and a quorum; 69 it doesn't, nobody answers, or there are separate clusters.
 With --ready: 0 the node is ready; 69 it isn't, or doesn't answer.
 
 Examples:
@@ -46,32 +47,57 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
     if args.ready {
         return block_on(check_ready(&args.api));
     }
-    show(&args.api, terminal::status, |views| {
-        let description = description::description(&views.best.outcome, &views.new_roles, &views.unhealthy);
-        let overloads: String = views.overloads().iter().flat_map(|line| ["\n\n", line]).collect();
-        format!("{description}{}{overloads}{}", vitals::measurements(&views.vitals), views.others())
+    block_on(async {
+        let views = show(&args.api, terminal::status, status_for_a_pipe).await?;
+        if args.api.json {
+            say_faults_of_endpoints(&views);
+        }
+        Ok(exit(&views))
     })
 }
 
 /// Shows the members alone.
 pub(super) fn list_members(api: &ApiArgs) -> Result<Exit, Failure> {
-    show(api, terminal::members, |views| description::members(&views.best.outcome, &views.new_roles))
+    block_on(async {
+        let for_a_pipe = |views: &Views| description::members(&views.best.outcome, &views.new_roles);
+        let views = show(api, terminal::members, for_a_pipe).await?;
+        views.endpoints.separate_clusters(&views.best.outcome).inspect(|text| say(text));
+        Ok(exit(&views))
+    })
 }
 
-fn show(
+async fn show(
     api: &ApiArgs,
     for_a_terminal: fn(Screen, &Views) -> String,
     for_a_pipe: fn(&Views) -> String,
-) -> Result<Exit, Failure> {
-    block_on(async {
-        let views = until_signal(Views::ask(api)).await?;
-        match Screen::of_stdout() {
-            _ if api.json => print(&views.best.body).await?,
-            Some(screen) => print(for_a_terminal(screen, &views).as_bytes()).await?,
-            None => print(for_a_pipe(&views).as_bytes()).await?,
-        }
-        Ok(if views.can_grant() { Exit::Done } else { Exit::Unavailable })
-    })
+) -> Result<Views, Failure> {
+    let views = until_signal(Views::ask(api)).await?;
+    match Screen::of_stdout() {
+        _ if api.json => print(&views.best.body).await?,
+        Some(screen) => print(for_a_terminal(screen, &views).as_bytes()).await?,
+        None => print(for_a_pipe(&views).as_bytes()).await?,
+    }
+    Ok(views)
+}
+
+fn status_for_a_pipe(views: &Views) -> String {
+    let description =
+        description::description(&views.best.outcome, &views.new_roles, &views.unhealthy, &views.endpoints);
+    let overloads: String = views.overloads().iter().flat_map(|line| ["\n\n", line]).collect();
+    format!("{description}{}{overloads}{}", vitals::measurements(&views.vitals), views.others())
+}
+
+/// The JSON is one node's response, and that node doesn't know the endpoints. So their faults go to stderr.
+fn say_faults_of_endpoints(views: &Views) {
+    if let Some(text) = views.endpoints.separate_clusters(&views.best.outcome) {
+        say(&text);
+    } else if let Some(trouble) = views.endpoints.trouble() {
+        say(&format!("{trouble}: {}", views.others().trim().replace('\n', "; ")));
+    }
+}
+
+fn exit(views: &Views) -> Exit {
+    if views.is_sound() { Exit::Done } else { Exit::Unavailable }
 }
 
 /// The members' addresses, for the output of another command. There are none unless stdout is a terminal, and a node

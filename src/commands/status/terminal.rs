@@ -18,10 +18,11 @@ pub(super) fn status(screen: Screen, views: &Views) -> String {
     let Some(cluster_id) = &cluster.cluster_id else {
         return paragraphs([prose(Tone::Trouble, &no_cluster(cluster)), others]);
     };
-    let health = health(cluster, &views.new_roles, &views.unhealthy);
+    let health = health(cluster, &views.new_roles, &views.unhealthy, &views.endpoints);
     let mut rows = facts_of(cluster, cluster_id, screen.paint(tone_of_cluster(views), &health));
     rows.sort_by_key(|(name, _)| *name != "health");
     let causes = views.unhealthy.iter().filter_map(|member| cause(cluster, member)).chain(views.overloads());
+    let causes = views.endpoints.separate_clusters(cluster).into_iter().chain(causes);
     let causes: Vec<_> = causes.map(|cause| screen.wrap(&screen.paint(Tone::Trouble, &cause))).collect();
     let columns = [
         Column::essential("node"),
@@ -87,11 +88,15 @@ fn tone_of_member(views: &Views, member: &MemberBody) -> Tone {
 
 fn tone_of_cluster(views: &Views) -> Tone {
     let cluster = &views.best.outcome;
-    if !views.can_grant() || cluster.hold_off_ms > 0 {
+    if !views.is_sound() || cluster.hold_off_ms > 0 {
         return Tone::Trouble;
     }
     let is_healthy = cluster.members.iter().all(|member| tone_of_member(views, member) == Tone::Plain);
-    if is_healthy && views.overloads().is_empty() { Tone::Plain } else { Tone::Warning }
+    if is_healthy && views.overloads().is_empty() && views.endpoints.trouble().is_none() {
+        Tone::Plain
+    } else {
+        Tone::Warning
+    }
 }
 
 fn measurements(screen: Screen, vitals: &[MemberVitals]) -> String {

@@ -7,6 +7,7 @@ use lockstead_client::api::{ClusterAnswer, MemberVitals, UnhealthyMember};
 use lockstead_client::{CallError, Client, Endpoint, Reply};
 use serde::Deserialize;
 
+use super::endpoints::{Endpoints, Response};
 use super::health::{has_unhealthy_leader, nodes, silent, voters_surely_missing};
 use super::members::{NewRoles, new_roles};
 use super::overload;
@@ -25,8 +26,8 @@ pub(super) struct Views {
     pub(super) vitals: Vec<MemberVitals>,
     pub(super) unhealthy: Vec<UnhealthyMember>,
     pub(super) new_roles: NewRoles,
-    /// The response of each endpoint.
-    all: Vec<(Endpoint, Result<Reply<ClusterAnswer>, CallError>)>,
+    pub(super) endpoints: Endpoints,
+    all: Vec<Response>,
 }
 
 /// The part of a view that nodes of earlier releases don't send.
@@ -41,12 +42,15 @@ impl Views {
     /// Asks all endpoints at once. If none answers, tries them in turn until `--timeout` is over.
     pub(super) async fn ask(api: &ApiArgs) -> Result<Self, Failure> {
         let (client, time_max) = (client(&api.nodes)?, api.nodes.timeout.min(ANSWER_TIME_MAX));
-        let asking = client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, time_max));
-        let all: Vec<_> = client.endpoints().iter().cloned().zip(join_all(asking).await).collect();
+        let mut all = ask_all(&client, time_max).await;
         let answers = all.iter().filter_map(|(_, response)| response.as_ref().ok());
-        let best = match answers.max_by_key(|reply| rank(&reply.outcome)) {
-            Some(reply) => reply.clone(),
-            None => client.cluster().await.map_err(|error| print_refusal(error, api))?,
+        let best = if let Some(reply) = answers.max_by_key(|reply| rank(&reply.outcome)) {
+            reply.clone()
+        } else {
+            let late = client.cluster().await.map_err(|error| print_refusal(error, api))?;
+            // The others may be back by now, too.
+            all = ask_all(&client, time_max).await;
+            late
         };
         let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
         let Measured { vitals, mut unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
@@ -59,11 +63,16 @@ impl Views {
         }
         unhealthy.sort_by_key(|member| member.id);
         adopt_leaders_verdict(&mut best.outcome, &vitals);
-        Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, all })
+        let endpoints = Endpoints::judge(&best, &unhealthy, &all);
+        Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, endpoints, all })
     }
 
-    /// Whether the cluster has a healthy leader and a quorum.
-    pub(super) fn can_grant(&self) -> bool {
+    /// Whether there is one cluster, with a healthy leader and a quorum.
+    pub(super) fn is_sound(&self) -> bool {
+        self.can_grant() && !self.endpoints.has_other_clusters()
+    }
+
+    fn can_grant(&self) -> bool {
         let cluster = &self.best.outcome;
         let is_led = cluster.leader.is_some() && !has_unhealthy_leader(cluster, &self.unhealthy);
         is_led && voters_surely_missing(cluster, &self.new_roles) == 0 && cluster.founders == 0
@@ -83,6 +92,11 @@ impl Views {
         let lines: Vec<_> = lines.collect();
         if lines.is_empty() { String::new() } else { format!("\n\n{}", lines.join("\n")) }
     }
+}
+
+async fn ask_all(client: &Client, time_max: Duration) -> Vec<Response> {
+    let asking = client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, time_max));
+    client.endpoints().iter().cloned().zip(join_all(asking).await).collect()
 }
 
 /// Only a node itself knows that its data is lost. For the others it is silent.
@@ -108,7 +122,9 @@ fn rank(cluster: &ClusterAnswer) -> (bool, bool, u64, u64) {
 }
 
 async fn of_the_leader(client: &Client, seen: &ClusterAnswer, time_max: Duration) -> Option<Reply<ClusterAnswer>> {
-    client.cluster_at(&leader_endpoint(seen, client.endpoints())?, time_max).await.ok()
+    let reply = client.cluster_at(&leader_endpoint(seen, client.endpoints())?, time_max).await.ok()?;
+    // From here that address may lead somewhere else, as through a tunnel.
+    (reply.outcome.cluster_id == seen.cluster_id).then_some(reply)
 }
 
 /// The endpoint of a follower's leader. A member's address has no scheme, so it gets that of the `given` endpoints.

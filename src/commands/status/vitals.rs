@@ -39,6 +39,7 @@ pub(super) fn measured(member: &MemberVitals) -> [(Tone, String); 4] {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::status::endpoints::Endpoints;
     use crate::commands::status::example::two_nodes;
     use crate::commands::status::health::health;
     use crate::commands::status::members::NewRoles;
@@ -61,6 +62,9 @@ node  round trip       sync             clock skew
         assert_eq!(measurements(&[]), "");
         let mut cluster = two_nodes();
         adopt_leaders_verdict(&mut cluster, &vitals);
-        assert_eq!(health(&cluster, &NewRoles::new(), &[]), "all nodes answer, no more can be lost");
+        assert_eq!(
+            health(&cluster, &NewRoles::new(), &[], &Endpoints::default()),
+            "all nodes answer, no more can be lost"
+        );
     }
 }
