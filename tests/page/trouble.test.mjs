@@ -213,3 +213,12 @@ test("a count that can't be loaded does not look like zero", () =>
     },
     /net::ERR_FAILED/,
   ));
+
+test("separate clusters get a notice", () =>
+  withPage("#/overview", async (page) => {
+    const view = await cluster.call("/v1/admin/cluster");
+    const json = { ...view, other_clusters: { "h2:7401": "0".repeat(32) } };
+    await page.route(/v1\/admin\/cluster/, (route) => route.fulfill({ json }));
+    await go(page, "#/cluster");
+    await says(page, /separate clusters.*h2:7401/);
+  }));

@@ -144,9 +144,10 @@ function attention(data, moment) {
  * @param {Moment} moment
  */
 function allClear({ jobs, totals }, { isCurrent }) {
-  const { hold_off_ms, founders } = totals?.cluster ?? {};
+  const { hold_off_ms, founders, other_clusters } = totals?.cluster ?? {};
   const { overdue, failed } = jobs?.counts ?? {};
-  if (!isCurrent || hold_off_ms || founders || overdue || failed) return null;
+  const hasNotice = hold_off_ms || founders || other_clusters;
+  if (!isCurrent || hasNotice || overdue || failed) return null;
   return totals
     ? notice(
         "good",

@@ -145,6 +145,7 @@ export interface Cluster {
   founders: number;
   disk_bytes: number;
   members: Member[];
+  other_clusters?: Record<string, string>;
   unhealthy?: { id: number; reason: string; message: string }[];
   vitals: {
     id: number;

@@ -122,11 +122,17 @@ export function notice(tone, title, message, actions) {
 }
 
 /**
- * Says why a cluster that has a leader grants no locks, if that is so.
+ * Says why a cluster that has a leader grants no locks or unsafe ones, if that is so.
  * @param {Cluster} cluster
  */
-export function grantNotices({ hold_off_ms, founders }) {
+export function grantNotices({ hold_off_ms, founders, other_clusters }) {
   return [
+    other_clusters !== undefined &&
+      notice(
+        "bad",
+        "There are separate clusters, which can grant the same lock.",
+        `In this node's --join, another cluster answers at ${Object.keys(other_clusters).join(", ")}. Run lockstead status.`,
+      ),
     hold_off_ms > 0 &&
       notice(
         "warn",
