@@ -114,7 +114,7 @@ impl Client {
     /// nothing yet.
     #[must_use]
     pub fn new(endpoints: Vec<Endpoint>, config: ClientConfig) -> Self {
-        let exchange = Exchange::new(&config.credentials);
+        let exchange = Exchange::new(&endpoints, &config.credentials);
         let router = Router::new(endpoints, config.credentials.leaders);
         Self { exchange, router: Arc::new(router), shared: Arc::default(), config, directory: None }
     }

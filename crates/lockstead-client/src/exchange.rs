@@ -13,25 +13,20 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use hyper::{Method, Request, StatusCode, body::Incoming};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{CaptureConnection, HttpConnector, capture_connection};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::client::legacy::connect::{CaptureConnection, capture_connection};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use lockstead_api::{AGE_HEADER, CLUSTER_HEADER, LEADER_HEADER, REQUEST_GRACE_MS};
 use lockstead_core::units::in_words;
 use rustls::{AlertDescription, CertificateError, RootCertStore};
-use socket2::SockRef;
-use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-use tower::ServiceExt;
-use tower::util::MapResponse;
 
 use crate::clock::Moment;
+use crate::connect::Dialer;
 use crate::credentials::{Credentials, KeyInUse, tls};
 use crate::endpoint::Endpoint;
 use crate::request::unsigned_ms;
 
-/// The addresses of one host name share this time, so a dead one does not keep a client from the next.
-pub(crate) const CONNECT: Duration = Duration::from_secs(6);
 /// How long after the end of its wait a request may be unanswered: the node's own limit and a second for the way. Cut
 /// earlier, a node that would have said that nothing was changed leaves an unknown outcome.
 pub(crate) const ANSWER_GRACE: Duration = Duration::from_millis(REQUEST_GRACE_MS + 1_000);
@@ -175,8 +170,7 @@ pub(crate) enum SendError {
     Misconfigured(String),
 }
 
-type Stream = TokioIo<TcpStream>;
-type Connector = HttpsConnector<MapResponse<HttpConnector, fn(Stream) -> Stream>>;
+type Connector = HttpsConnector<Dialer>;
 
 /// Connections to all nodes, kept alive between requests.
 #[derive(Clone, Debug)]
@@ -187,6 +181,7 @@ pub(crate) struct Exchange {
 
 #[derive(Debug)]
 struct Clients {
+    dialer: Dialer,
     connector: Connector,
     pool: RwLock<Pool>,
     unpooled: Client<Connector, Full<Bytes>>,
@@ -207,15 +202,12 @@ impl Pool {
 }
 
 impl Exchange {
-    pub(crate) fn new(credentials: &Credentials) -> Self {
-        let mut connector = HttpConnector::new();
-        connector.enforce_http(false);
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(CONNECT));
-        let connector = over_tls(credentials, connector.map_response(forget_at_close as fn(Stream) -> Stream));
+    pub(crate) fn new(endpoints: &[Endpoint], credentials: &Credentials) -> Self {
+        let dialer = Dialer::new(endpoints);
+        let connector = over_tls(credentials, dialer.clone());
         let pool = RwLock::new(Pool::new(connector.clone()));
         let unpooled = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.clone());
-        Self { clients: Arc::new(Clients { connector, pool, unpooled }), key: credentials.key.clone() }
+        Self { clients: Arc::new(Clients { dialer, connector, pool, unpooled }), key: credentials.key.clone() }
     }
 
     /// Gives up the idle connections, because a request that was `sent` at this time has stayed silent. Behind one address
@@ -244,6 +236,7 @@ impl Exchange {
         cluster: Option<&str>,
         sending: &Sending,
     ) -> Result<Response, SendError> {
+        self.clients.dialer.refresh();
         let key = self.key.as_ref().filter(|_| endpoint.is_tls());
         loop {
             let shown = key.map(|key| key.header());
@@ -307,13 +300,6 @@ fn over_tls<C>(credentials: &Credentials, connector: C) -> HttpsConnector<C> {
         builder = builder.with_server_name_resolver(FixedServerNameResolver::new(name));
     }
     builder.enable_http1().wrap_connector(connector)
-}
-
-/// Makes the kernel discard unsent data when the connection is closed. Otherwise, after an outage, it would deliver a
-/// renewal whose caller gave up long ago.
-fn forget_at_close(stream: Stream) -> Stream {
-    let _as_the_kernel_likes = SockRef::from(stream.inner()).set_linger(Some(Duration::ZERO));
-    stream
 }
 
 fn request(

@@ -163,6 +163,7 @@ pub mod blocking;
 mod chores;
 mod clock;
 mod compat;
+mod connect;
 mod credentials;
 mod endpoint;
 mod error;

@@ -4,8 +4,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::connect::CONNECT;
 use crate::endpoint::Endpoint;
-use crate::exchange::CONNECT;
 
 /// What an endpoint speaks instead of HTTP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
