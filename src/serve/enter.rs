@@ -1,5 +1,6 @@
 //! The first start of a node, at which it founds, restores or joins a cluster.
 
+use std::path::Path;
 use std::time::Duration;
 
 use lockstead_raft::{JoinError, Replica};
@@ -34,7 +35,7 @@ pub(super) async fn enter(replica: &Replica, config: &NodeConfig, addresses: &Ad
         }
         StartMode::Join(members, join_as) => join::join(replica, addresses, members, *join_as, Founding::Support).await,
         StartMode::Existing(members, join_as) => {
-            existing::expect_volume(replica, config.options.data_dir.clone());
+            existing::expect_volume(replica, &config.options);
             if members.is_empty() {
                 return until_added(replica, addresses).await;
             }
@@ -48,12 +49,17 @@ pub(super) async fn enter(replica: &Replica, config: &NodeConfig, addresses: &Ad
             );
             Ok(())
         }
-        StartMode::Unspecified => Err(Failure::usage(format!(
-            "the data directory {} belongs to no cluster: give --join HOST:PORT,… to join one, --standby to be added to one, \
-             or --bootstrap to create one",
-            config.options.data_dir.display()
-        ))),
+        StartMode::Unspecified => Err(no_way_in(&config.options.data_dir)),
     }
+}
+
+/// The failure of an empty node without an option that says how to get into a cluster.
+pub(super) fn no_way_in(data_dir: &Path) -> Failure {
+    Failure::usage(format!(
+        "the data directory {} belongs to no cluster: give --join HOST:PORT,… to join one, --standby to be added to one, \
+         or --bootstrap to create one",
+        data_dir.display()
+    ))
 }
 
 /// Waits until the leader sends the membership, which it does once the node is added. Fails if the node turns out to be

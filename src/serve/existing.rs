@@ -1,30 +1,44 @@
 //! The start of an empty node that has `--existing-cluster`. Its data may be on a volume that is not mounted yet.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
 use lockstead_raft::Replica;
 use tracing::warn;
 
+use super::config::ServeOptions;
 use super::members::start_over;
 use crate::output::Exit;
 
 const POLL: Duration = Duration::from_millis(50);
 
 /// Says why the node waits, and watches for its volume from now on.
-pub(super) fn expect_volume(replica: &Replica, data_dir: PathBuf) {
+pub(super) fn expect_volume(replica: &Replica, options: &ServeOptions) {
     if !replica.knows_members() {
-        warn!(
-            "the data directory {} belongs to no cluster, and --existing-cluster forbids creating one. This node \
-             waits to join. If it had data, check that its volume is mounted. For a first install, leave the option out",
-            data_dir.display()
-        );
+        warn!("{}", why_waiting(options));
     }
+    let data_dir = options.data_dir.clone();
     let first = inode(&data_dir);
     // On a thread, because a call to a hung disk may never return.
     thread::spawn(move || start_over_after_mount(&data_dir, first));
+}
+
+/// Says that an empty node creates no cluster, and how to change that.
+pub(super) fn why_waiting(options: &ServeOptions) -> String {
+    let (cause, way_out) = match options.existing_cluster_file.as_ref().filter(|file| file.exists()) {
+        Some(file) => (
+            format!("{} (--existing-cluster-file)", file.display()),
+            "To create a new cluster on purpose, delete that file on all hosts, and restart the nodes",
+        ),
+        None => ("--existing-cluster".to_owned(), "For a first install, leave the option out"),
+    };
+    format!(
+        "the data directory {} belongs to no cluster, and {cause} forbids creating one. This node waits to join. If it \
+         had data, check that its volume is mounted. {way_out}",
+        options.data_dir.display()
+    )
 }
 
 /// Also after the node has joined: it has lost that data, and the volume has its own.

@@ -8,6 +8,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::founder::{Next, ask_all, next, silent, why_not_restored};
+use super::reach::PeerPorts;
 use super::{Addresses, join};
 use crate::output::{Exit, Failure, say};
 
@@ -19,16 +20,21 @@ pub(super) async fn found_or_join(replica: &Replica, own: &Addresses, founders: 
         return found(replica, 1).await;
     }
     let mut last = String::new();
-    let mut pause = join::PAUSE_FIRST;
+    let (mut pause, mut ports) = (join::PAUSE_FIRST, PeerPorts::default());
     loop {
         let client = own.client(founders);
-        let why = match next((replica.id(), &own.peer), &ask_all(&client).await) {
+        let responses = ask_all(&client).await;
+        let next = match ports.why_not_founded(replica.id(), own, &responses).await? {
+            Some(why) => Next::Wait { founder: None, why },
+            None => next((replica.id(), &own.peer), &responses),
+        };
+        let why = match next {
             Next::Found { founders } => {
                 // Founding takes a sync. Until it is done, the others must go on seeing this node as the founder.
                 replica.name_founder(Some(replica.id()));
                 return found(replica, u64::try_from(founders).unwrap_or(u64::MAX)).await;
             }
-            Next::Join => match join::once(replica, &client, own, JoinAs::Voter).await {
+            Next::Join => match join::once(replica, &client, own, JoinAs::Voter).await? {
                 Ok(()) => return Ok(()),
                 Err(refused @ JoinError::Refused(_)) => return Err(Failure::new(Exit::IdentityRefused, refused)),
                 Err(JoinError::NotYet(why)) => {
@@ -69,13 +75,14 @@ pub(super) async fn until_all_are_empty(
     own: &Addresses,
     others: &[Endpoint],
 ) -> Result<(), Failure> {
-    let mut last = String::new();
+    let (mut last, mut ports) = (String::new(), PeerPorts::default());
     loop {
         let responses = ask_all(&own.client(others)).await;
         if let Some(why) = why_not_restored((replica.id(), &own.peer), &responses) {
             return Err(Failure::new(Exit::IdentityRefused, format!("nothing was restored: {why}")));
         }
-        let Some(why) = responses.iter().find_map(silent) else { return Ok(()) };
+        let unreachable = ports.why_not_founded(replica.id(), own, &responses).await?;
+        let Some(why) = responses.iter().find_map(silent).or(unreachable) else { return Ok(()) };
         if why != last {
             info!("nothing is restored yet: {why}");
             last = why;

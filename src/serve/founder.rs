@@ -18,9 +18,9 @@ use super::ASK_TIME_MAX;
 
 /// The response from one address in `--join`.
 pub(super) struct Response {
-    address: String,
+    pub(super) address: String,
     /// The node's view, or why it did not answer.
-    answer: Result<ClusterAnswer, String>,
+    pub(super) answer: Result<ClusterAnswer, String>,
 }
 
 /// The next step of a node that was started with `--bootstrap`.
@@ -113,7 +113,8 @@ fn found_if_all_agree(id: u64, listed: &[(&str, &ClusterAnswer)]) -> Next {
     let Some((address, other)) = undecided else { return Next::Found { founders } };
     let why = match other.founder {
         None => format!(
-            "waiting until {address} has heard from all other nodes. Its --join has to name this node, and only nodes that run"
+            "waiting until {address} has heard from all other nodes. Its --join has to name this node, and only nodes that \
+             it reaches: see its log"
         ),
         Some(named) => format!("{address} wants node {named} to create it: does its --join name the same nodes?"),
     };

@@ -89,13 +89,14 @@ async fn answer_health_checks(options: &ServeOptions) -> Option<Infallible> {
 /// reports that the directory is in use.
 pub(super) fn bind(option: &str, address: SocketAddr, data_dir: &Path) -> Result<TcpListener, Failure> {
     listen(address).map_err(|error| match error.kind() {
-        ErrorKind::AddrNotAvailable => Failure::new(
-            Exit::Unavailable,
-            format!("{option}: this host does not have the address {address}, or not yet"),
-        ),
+        ErrorKind::AddrNotAvailable => not_this_host(option, address),
         _ => Replica::in_use(data_dir)
             .map_or_else(|| Failure::usage(format!("{option}: {address}: {error}")), Failure::from),
     })
+}
+
+pub(super) fn not_this_host(option: &str, address: SocketAddr) -> Failure {
+    Failure::new(Exit::Unavailable, format!("{option}: this host does not have the address {address}, or not yet"))
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {

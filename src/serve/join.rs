@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use tracing::info;
 
 use super::founder::{ask_all, named_by_joiner};
+use super::reach::{self, PeerPorts};
 use super::{ASK_TIME_MAX, Addresses};
 use crate::output::{Exit, Failure};
 
@@ -33,41 +34,58 @@ pub(super) async fn join(
     join_as: JoinAs,
     founding: Founding,
 ) -> Result<(), Failure> {
-    let (mut pause, mut last) = (PAUSE_FIRST, String::new());
+    let (mut pause, mut last, mut ports) = (PAUSE_FIRST, String::new(), PeerPorts::default());
     loop {
         let client = own.client(members);
-        let why = match once(replica, &client, own, join_as).await {
+        let mut why = match once(replica, &client, own, join_as).await? {
             Ok(()) => return Ok(()),
             Err(refused @ JoinError::Refused(_)) => return Err(Failure::new(Exit::IdentityRefused, refused)),
             Err(JoinError::NotYet(why)) => why,
         };
-        if why != last {
-            info!("not joined yet: {why}");
-            last = why;
-        }
         if !replica.knows_members() && join_as == JoinAs::Voter && founding == Founding::Support {
             // There may be no cluster yet, and its founder waits until this node names it. A learner does not: the
             // founder would count on its vote.
-            replica.name_founder(named_by_joiner(replica.id(), &ask_all(&client).await));
+            let responses = ask_all(&client).await;
+            let unreachable = ports.why_not_founded(replica.id(), own, &responses).await?;
+            replica.name_founder(named_by_joiner(replica.id(), &responses).filter(|_| unreachable.is_none()));
+            why = unreachable.unwrap_or(why);
+        }
+        if why != last {
+            info!("not joined yet: {why}");
+            last = why;
         }
         sleep(pause).await;
         pause = (pause * 2).min(PAUSE_LONGEST);
     }
 }
 
-/// Makes one attempt to join.
+/// Makes one attempt to join. Fails if this node's address is of no use to the members.
 pub(super) async fn once(
     replica: &Replica,
     client: &Client,
     own: &Addresses,
     join_as: JoinAs,
-) -> Result<(), JoinError> {
-    let peers = peers(client, &own.peer).await?;
-    replica.join(&peers, join_as).await
+) -> Result<Result<(), JoinError>, Failure> {
+    let (endpoint, cluster) = match first_member(client, (replica.id(), &own.peer)).await {
+        Ok(found) => found,
+        Err(why) => return Ok(Err(why)),
+    };
+    if !replica.knows_members()
+        && let Some(why) = reach::why_not_joined(own, endpoint.authority(), &cluster).await?
+    {
+        return Ok(Err(JoinError::NotYet(why)));
+    }
+    match peers_in(&cluster, &own.peer) {
+        peers if peers.is_empty() => Ok(Err(JoinError::NotYet(format!("{endpoint} has this node's peer address")))),
+        peers => Ok(replica.join(&peers, join_as).await),
+    }
 }
 
-/// The peer addresses of the members that the first answering member knows.
-async fn peers(client: &Client, own: &str) -> Result<Vec<String>, JoinError> {
+/// The first member that answers, and its view.
+async fn first_member<'a>(
+    client: &'a Client,
+    (own_id, own): (u64, &str),
+) -> Result<(&'a Endpoint, ClusterAnswer), JoinError> {
     let mut why = Vec::new();
     // All endpoints are asked at once, so that the timeouts of silent nodes don't add up.
     let asking =
@@ -76,10 +94,14 @@ async fn peers(client: &Client, own: &str) -> Result<Vec<String>, JoinError> {
     while let Some((endpoint, answer)) = answers.next().await {
         match answer {
             Ok(reply) if reply.outcome.cluster_id.is_none() && reply.outcome.peer == own => {}
-            Ok(reply) => match peers_in(&reply.outcome, own) {
-                peers if peers.is_empty() => why.push(format!("{endpoint} belongs to no cluster yet")),
-                peers => return Ok(peers),
-            },
+            Ok(reply) if reply.outcome.cluster_id.is_none() => {
+                why.push(format!("{endpoint} belongs to no cluster yet"))
+            }
+            // Another host's loopback address may equal this node's. The caller finds that out.
+            Ok(reply) if peers_in(&reply.outcome, own).is_empty() && reply.outcome.node_id == own_id => {
+                why.push(format!("{endpoint} belongs to no cluster yet"));
+            }
+            Ok(reply) => return Ok((endpoint, reply.outcome)),
             Err(error) => why.push(error.to_string()),
         }
     }

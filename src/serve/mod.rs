@@ -2,14 +2,17 @@
 //!
 //! [`config`] reads and checks the options. This file binds the sockets, opens the replica, starts the server, and
 //! stops them in order. [`enter`] brings a new node into a cluster: it founds one, restores one, or joins one.
-//! `recover` and `backup` borrow the parts that they share with a node.
+//! [`check`] is `--check`, and [`start_up`] talks to systemd. `recover` and `backup` borrow the parts that they share
+//! with a node.
 //!
 //! This folder is not in `commands/`, because its module paths are the targets of a node's log lines. Operators filter
 //! by them (`--log-level lockstead::serve=warn`), so a log call that moves to another module must name its old target.
 
+mod check;
 mod config;
 mod enter;
 mod existing;
+mod existing_file;
 mod found;
 mod founder;
 mod guard;
@@ -19,8 +22,10 @@ pub(crate) mod lineage;
 mod members;
 mod other_clusters;
 mod own_name;
+mod reach;
 mod ready;
 mod restore;
+mod start_up;
 
 use std::future::pending;
 use std::net::SocketAddr;
@@ -29,10 +34,10 @@ use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
-use lockstead_raft::{Replica, ReplicaConfig, StopReason, Tls};
+use lockstead_raft::{Replica, ReplicaConfig, StopReason, Tls, has_node};
 use lockstead_server::{ServerConfig, serve_while_starting};
-use tokio::net::TcpListener;
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -42,7 +47,7 @@ use crate::output::logging::{self, STDERR};
 use crate::output::{Exit, Failure, format_ms, say};
 use crate::system::{Signals, catch_for_a_node};
 use config::{NodeConfig, StartMode};
-use own_name::HostNames;
+use own_name::{HostNames, LateDns};
 
 pub(crate) use config::{AFTER_HELP, ServeOptions, TTL_MAX_MS_DEFAULT, with_file};
 pub(crate) use guard::{end_process_on_panic, while_opening};
@@ -67,24 +72,30 @@ pub(crate) fn run(options: Box<ServeOptions>, warnings: &[String]) -> Result<Exi
     let workers = workers.unwrap_or_else(|| workers_for(available_parallelism().map_or(1, NonZero::get)));
     let runtime = Builder::new_multi_thread().worker_threads(workers).enable_all().build();
     let runtime = runtime.map_err(|error| Failure::new(Exit::Internal, error))?;
-    let exit = runtime.block_on(serve(options));
+    let exit = if options.check { runtime.block_on(check::run(*options)) } else { runtime.block_on(serve(options)) };
     runtime.shutdown_background();
     exit
 }
 
 /// Checks the options, logs the main ones, and reads the certificates.
-fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Failure> {
+async fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Failure> {
     let config = NodeConfig::new(options).map_err(Failure::usage)?;
     let options = &config.options;
-    info!("lockstead {} starts, with its data in {}", env!("CARGO_PKG_VERSION"), options.data_dir.display());
-    let (election_ms, ttl_max) = (options.election_ms(), format_ms(options.ttl_max_ms));
-    info!("up to {} locks, each for up to {ttl_max}; elections after {election_ms} ms", options.locks_max);
+    if !options.check {
+        info!("lockstead {} starts, with its data in {}", env!("CARGO_PKG_VERSION"), options.data_dir.display());
+        let (election_ms, ttl_max) = (options.election_ms(), format_ms(options.ttl_max_ms));
+        info!("up to {} locks, each for up to {ttl_max}; elections after {election_ms} ms", options.locks_max);
+    }
     if let Some(warning) = options.warning() {
         warn!("{warning}");
     }
     host::raise_descriptor_limit();
-    let tls = config.options.tls_dir.as_deref().map(Tls::open).transpose();
+    let tls = options.tls_dir.as_deref().map(Tls::open).transpose();
     let tls = tls.map_err(|error| Failure::usage(format!("--tls-dir: {error}")))?;
+    if !has_node(&options.data_dir) {
+        existing_file::check_writable(options)?;
+        reach::check_options(&config).await?;
+    }
     Ok((config, tls))
 }
 
@@ -115,9 +126,10 @@ async fn serve(options: Box<ServeOptions>) -> Result<Exit, Failure> {
     let mut signals = Signals::catch()?;
     tokio::select! {
         () = host::wait_for_names(&options) => {}
+        never = start_up::while_waiting_for_dns(&options) => match never {},
         _ = signals.next() => return Ok(Exit::Done),
     }
-    let (config, tls) = prepare(*options)?;
+    let (config, tls) = prepare(*options).await?;
     catch_for_a_node(tls.clone())?;
     let (node, addresses) = tokio::select! {
         started = start(&config, tls) => started?,
@@ -147,19 +159,33 @@ struct Addresses {
     peer: String,
     /// Whether one of them has the name that the node found in `--join`.
     is_from_join: bool,
+    /// Whether `--peer-route` leads to other nodes, so that their advertised addresses say nothing.
+    is_routed: bool,
     tls: Option<Tls>,
 }
 
 impl Addresses {
-    /// A client that asks other nodes for their views. It has a short timeout, and the certificates that are in use
-    /// now.
     fn client(&self, nodes: &[Endpoint]) -> Client {
-        let credentials = self.tls.as_ref().map_or_else(Credentials::default, |tls| {
-            let (tls, node_name) = tls.to_nodes();
-            Credentials::of_a_node(tls, node_name)
-        });
-        Client::new(nodes.to_vec(), ClientConfig { timeout: ASK_TIME_MAX, credentials })
+        client(self.tls.as_ref(), nodes)
     }
+
+    /// Why clients can't verify this node's certificate at its address, if they can't.
+    fn why_not_certified(&self) -> Option<String> {
+        let (api, advice) = (&self.api, "make one with `lockstead cert add`");
+        let lacks_name = self.tls.as_ref().is_some_and(|tls| !tls.has_name(own_name::host_of(api)));
+        lacks_name.then(|| {
+            format!("clients can't reach this node at https://{api}: its certificate lacks that name; {advice}")
+        })
+    }
+}
+
+/// A client that asks other nodes for their views. It has a short timeout, and the certificates that are in use now.
+fn client(tls: Option<&Tls>, nodes: &[Endpoint]) -> Client {
+    let credentials = tls.map_or_else(Credentials::default, |tls| {
+        let (tls, node_name) = tls.to_nodes();
+        Credentials::of_a_node(tls, node_name)
+    });
+    Client::new(nodes.to_vec(), ClientConfig { timeout: ASK_TIME_MAX, credentials })
 }
 
 async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses), Failure> {
@@ -168,16 +194,17 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
     let peer_listener = host::bind("--peer-listen", config.peer_listen, data_dir)?;
     let redis_listener =
         config.redis_listen.map(|address| host::bind("--redis-listen", address, data_dir)).transpose()?;
+    let unreadable = |error| Failure::new(Exit::Internal, format!("the address listened on cannot be read: {error}"));
+    let bound = (api_listener.local_addr().map_err(unreadable)?, peer_listener.local_addr().map_err(unreadable)?);
     let why = "this node waits until its name in --join resolves to its host: see its log";
     let addresses = tokio::select! {
         biased;
-        found = addresses(config, (&api_listener, &peer_listener), tls.clone()) => found?,
+        found = addresses(config, bound, tls.clone(), LateDns::Wait) => found?,
+        never = start_up::while_waiting_for_dns(&config.options) => match never {},
         never = serve_while_starting(&api_listener, tls.as_ref(), why) => match never {},
     };
-    let host = own_name::host_of(&addresses.api);
-    if tls.as_ref().is_some_and(|tls| !tls.has_name(host)) {
-        let advice = "make one with `lockstead cert add`";
-        warn!("clients can't reach this node at https://{}: its certificate lacks that name; {advice}", addresses.api);
+    if let Some(why) = addresses.why_not_certified() {
+        warn!("{why}");
     }
     let opening = Replica::open(replica_config(&config.options, &addresses, tls.clone()), peer_listener);
     let replica = guard::while_opening(data_dir, opening).await?;
@@ -223,18 +250,18 @@ fn names(options: &ServeOptions) -> Vec<String> {
 
 async fn addresses(
     config: &NodeConfig,
-    (api, peer): (&TcpListener, &TcpListener),
+    (api, peer): (SocketAddr, SocketAddr),
     tls: Option<Tls>,
+    late_dns: LateDns,
 ) -> Result<Addresses, Failure> {
     let (advertise, advertise_peer) = (&config.options.advertise, &config.options.advertise_peer);
-    let unreadable = |error| Failure::new(Exit::Internal, format!("the address listened on cannot be read: {error}"));
-    let (api, peer) = (api.local_addr().map_err(unreadable)?, peer.local_addr().map_err(unreadable)?);
     let needs_name = |given: &Option<String>, address: SocketAddr| given.is_none() && address.ip().is_unspecified();
     let own_name = match &config.start_mode {
         StartMode::Found(founders) | StartMode::Restore(founders, _) | StartMode::Existing(founders, _)
             if needs_name(advertise, api) || needs_name(advertise_peer, peer) =>
         {
-            own_name::find(founders, api.port(), HostNames::read(&config.options.data_dir).as_ref()).await?
+            let known = HostNames::read(&config.options.data_dir);
+            own_name::find(founders, api.port(), known.as_ref(), late_dns).await?
         }
         _ => String::new(),
     };
@@ -243,8 +270,9 @@ async fn addresses(
         None if address.ip().is_unspecified() => format!("{own_name}:{}", address.port()),
         None => address.to_string(),
     };
+    let is_routed = !config.options.peer_route.is_empty();
     let (api, peer) = (advertised(advertise, api), advertised(advertise_peer, peer));
-    Ok(Addresses { api, peer, is_from_join: !own_name.is_empty(), tls })
+    Ok(Addresses { api, peer, is_from_join: !own_name.is_empty(), is_routed, tls })
 }
 
 fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls>) -> ReplicaConfig {
@@ -273,11 +301,29 @@ fn replica_config(options: &ServeOptions, addresses: &Addresses, tls: Option<Tls
 
 /// Enters a cluster if necessary, prints the ready line, and then follows the membership. Returns only with a failure.
 async fn take_part(replica: &Replica, config: &NodeConfig, addresses: &Addresses) -> Failure {
-    if let Err(failure) = enter::enter(replica, config, addresses).await {
+    let mut waiting = if replica.is_initialised() {
+        start_up::while_not_ready(replica, addresses).boxed_local()
+    } else {
+        start_up::while_entering(&config.options, addresses).boxed_local()
+    };
+    // Biased, so that a node that can't enter a cluster fails its start, and does not first report it as done.
+    let entered = tokio::select! {
+        biased;
+        entered = enter::enter(replica, config, addresses) => entered,
+        never = &mut waiting => match never {},
+    };
+    if let Err(failure) = entered {
         return failure;
     }
-    let following = members::follow(replica, &config.options, addresses);
-    match futures::future::join(following, ready::say_when_ready(replica, addresses)).await {}
+    existing_file::write(replica, &config.options);
+    let getting_ready = async {
+        tokio::select! {
+            biased;
+            () = ready::say_when_ready(replica, addresses) => start_up::ready(),
+            never = waiting => match never {},
+        }
+    };
+    match futures::future::join(members::follow(replica, &config.options, addresses), getting_ready).await {}
 }
 
 impl Node {

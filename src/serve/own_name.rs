@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Write};
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -67,9 +67,20 @@ pub(super) fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or("", |(host, _)| host)
 }
 
-/// Finds the founder that has an address of this host and this port, and returns its host. It waits for DNS as long as
-/// that takes.
-pub(super) async fn find(founders: &[Endpoint], port: u16, known: Option<&HostNames>) -> Result<String, Failure> {
+/// What a node does while none of the names resolves to its host.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LateDns {
+    Wait,
+    Fail,
+}
+
+/// Finds the founder that has an address of this host and this port, and returns its host.
+pub(super) async fn find(
+    founders: &[Endpoint],
+    port: u16,
+    known: Option<&HostNames>,
+    late_dns: LateDns,
+) -> Result<String, Failure> {
     let on_port = |founder: &&Endpoint| founder.authority().rsplit(':').next().map(str::parse) == Some(Ok(port));
     let mut candidates: Vec<_> = founders.iter().filter(on_port).collect();
     let needs_dns = candidates.iter().copied().any(is_name);
@@ -94,6 +105,10 @@ pub(super) async fn find(founders: &[Endpoint], port: u16, known: Option<&HostNa
                      --advertise and --advertise-peer"
                 ),
             ));
+        }
+        if late_dns == LateDns::Fail {
+            let message = format!("this node would wait until a name in --join resolves to this host: {why}");
+            return Err(Failure::new(Exit::Unavailable, message));
         }
         if why != last {
             if let Some(HostNames { own, .. }) = known {
@@ -129,12 +144,16 @@ pub(super) async fn check_local(endpoint: &Endpoint) -> Result<(), String> {
     let host = endpoint.host();
     let addresses = lookup_host(endpoint.authority()).await.map_err(|error| format!("{host}: {error}"))?;
     let ips: BTreeSet<_> = addresses.map(|address| address.ip()).collect();
-    // A socket can be bound only to an address of this host.
-    if ips.iter().any(|ip| UdpSocket::bind((*ip, 0)).is_ok()) {
+    if ips.iter().copied().any(is_local) {
         return Ok(());
     }
     let ips: Vec<_> = ips.iter().map(ToString::to_string).collect();
     Err(format!("{host} resolves to {}, which is not this host", ips.join(", ")))
+}
+
+/// Whether this host has the address. A socket can be bound to no other.
+pub(super) fn is_local(ip: IpAddr) -> bool {
+    UdpSocket::bind((ip, 0)).is_ok()
 }
 
 #[cfg(test)]
@@ -148,9 +167,9 @@ mod tests {
     #[tokio::test]
     async fn a_host_finds_itself_among_the_founders() {
         let founders = list("192.0.2.1:7401,localhost:7402,127.0.0.1:7401");
-        assert_eq!(find(&founders, 7_401, None).await.unwrap(), "127.0.0.1");
-        assert_eq!(find(&founders, 7_402, None).await.unwrap(), "localhost");
-        let refused = find(&founders, 7_403, None).await.unwrap_err();
+        assert_eq!(find(&founders, 7_401, None, LateDns::Wait).await.unwrap(), "127.0.0.1");
+        assert_eq!(find(&founders, 7_402, None, LateDns::Wait).await.unwrap(), "localhost");
+        let refused = find(&founders, 7_403, None, LateDns::Wait).await.unwrap_err();
         assert!(refused.exit == Exit::Unavailable && refused.message.contains("with port 7403"), "{}", refused.message);
     }
 
@@ -162,7 +181,7 @@ mod tests {
             ("192.0.2.1", "localhost:1,192.0.2.2:1", "localhost"),
         ] {
             let known = HostNames { own: own.to_owned(), others: ["localhost".to_owned()].into() };
-            assert_eq!(find(&list(founders), 1, Some(&known)).await.unwrap(), expected);
+            assert_eq!(find(&list(founders), 1, Some(&known), LateDns::Wait).await.unwrap(), expected);
         }
     }
 }

@@ -7,6 +7,9 @@ use super::config::NodeConfig;
 use super::lineage;
 use crate::output::{Exit, Failure};
 
+pub(super) const NOT_EMPTY: &str = "--restore: the data directory belongs to a cluster, and nothing was restored: to \
+    restore, give an empty directory; to start this node, leave the option out";
+
 /// Founds a cluster that goes on from a backup.
 pub(super) async fn restore(replica: &Replica, backup: &Backup, lineage: NewLineage) -> Result<(), Failure> {
     let begun = replica.restore(backup, lineage).await.map_err(|error| match error {
@@ -28,8 +31,5 @@ pub(super) fn must_be_done(replica: &Replica, config: &NodeConfig) -> Result<(),
         }
         return Ok(());
     }
-    Err(Failure::usage(
-        "--restore: the data directory belongs to a cluster, and nothing was restored: to \
-         restore, give an empty directory; to start this node, leave the option out",
-    ))
+    Err(Failure::usage(NOT_EMPTY))
 }

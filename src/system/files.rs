@@ -3,7 +3,9 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::os::fd::RawFd;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, access};
 
 use super::platform::DESCRIPTORS;
 
@@ -26,4 +28,12 @@ pub(crate) fn read_lossy(path: &str) -> String {
 pub(crate) fn further_descriptors() -> Vec<RawFd> {
     let entries = std::fs::read_dir(DESCRIPTORS).into_iter().flatten().flatten();
     entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).filter(|descriptor| *descriptor > 2).collect()
+}
+
+/// Checks, without writing, that this user can create `path` or write into it. The error names what is in the way.
+pub(crate) fn check_can_create(path: &Path) -> Result<(), (PathBuf, io::Error)> {
+    let nearest = path.ancestors().find(|path| path.symlink_metadata().is_ok()).unwrap_or(Path::new("."));
+    // With the final slash, anything but a directory is an error.
+    let allowed = access(nearest.join(""), Access::WRITE_OK | Access::EXEC_OK);
+    allowed.map_err(|error| (nearest.to_owned(), error.into()))
 }

@@ -8,12 +8,14 @@
 mod files;
 mod inbox;
 pub(crate) mod mark;
+mod notify;
 mod parent;
 pub(crate) mod platform;
 pub(crate) mod processes;
 mod signals;
 
-pub(crate) use files::{further_descriptors, read_file, read_lossy};
+pub(crate) use files::{check_can_create, further_descriptors, read_file, read_lossy};
 pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt};
+pub(crate) use notify::ServiceManager;
 pub(crate) use parent::after_parent;
 pub(crate) use signals::{Signals, catch_for_a_node, is_ignored, listen};

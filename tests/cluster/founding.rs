@@ -247,3 +247,19 @@ fn nodes_of_an_existing_cluster_wait_for_their_volumes_and_create_no_other() {
     std::fs::rename(volume(late), &late.dir).unwrap();
     assert_eq!(late.wait_for_exit(secs(30)).code(), Some(12));
 }
+
+#[test]
+fn no_cluster_is_created_while_a_peer_address_does_not_answer() {
+    let mut all = Founders::new(2, |_, _| false);
+    let (right, wrong) = (all.nodes[1].peer_address().to_owned(), free_address().to_string());
+    all.nodes[1].add_args(&["--advertise-peer".to_owned(), wrong.clone()]);
+    all.nodes.iter_mut().for_each(Node::start);
+    all.wait_until_says(0, &format!("its peer address {wrong} doesn't"));
+    assert_eq!((all.cluster_id(0), all.cluster_id(1)), (None, None));
+
+    // Nothing was stored, so the right option is all that it takes.
+    all.nodes[1].kill();
+    all.nodes[1].set_option("--advertise-peer", &right);
+    all.nodes[1].start();
+    all.wait_until_ready(&[0, 1]);
+}

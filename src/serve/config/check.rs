@@ -10,7 +10,7 @@ use lockstead_core::{Fence, HoldOff, Key, Keys, Ttl, WallTime};
 use lockstead_raft::{Backup, JoinAs, NewLineage, has_node};
 
 use super::{BackupKeys, ServeOptions};
-use crate::serve::lineage;
+use crate::serve::{existing_file, lineage};
 
 /// Options that are consistent with each other, and the values derived from them.
 #[derive(Debug)]
@@ -50,7 +50,8 @@ pub(crate) struct Restoring {
 
 impl NodeConfig {
     /// Checks the options against each other.
-    pub(crate) fn new(options: ServeOptions) -> Result<Self, String> {
+    pub(crate) fn new(mut options: ServeOptions) -> Result<Self, String> {
+        options.existing_cluster |= existing_file::exists(&options)?;
         let listen = listen("--listen", &options.listen, &options)?;
         let peer_listen = self::listen("--peer-listen", &options.peer_listen, &options)?;
         if listen == peer_listen && listen.port() != 0 {

@@ -33,7 +33,8 @@ use old_timing::OldTiming;
 pub(crate) const AFTER_HELP: &str = "\
 An option on the command line wins over its environment variable, and that over the file given by --config.
 
-Example: run the same command on each of three hosts. For the certificates, see `lockstead cert --help`.
+`lockstead setup` writes the certificates and the options of a cluster. To do it yourself, see `lockstead cert --help`, \
+and run the same command on each host:
   lockstead serve --tls-dir /etc/lockstead/tls --data-dir /var/lib/lockstead \\
     --listen 0.0.0.0:7401 --peer-listen 0.0.0.0:7501 \\
     --bootstrap --join 10.0.0.1:7401,10.0.0.2:7401,10.0.0.3:7401
@@ -41,7 +42,7 @@ To restart a node, run the same command again: a node that belongs to a cluster 
 doesn't create or join another one.
 
 Exit codes:
-  0   stopped as asked
+  0   stopped as asked, or --check found nothing wrong
   2   wrong options, or another process uses the address
   10  damaged data
   11  the disk is full, or has failed
@@ -103,6 +104,10 @@ pub(crate) struct ServeOptions {
     /// Read options from this TOML file. Their names have underscores there: `election_ms = 300`.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
+    /// Check the options, certificates and data directory, and exit. It changes nothing, and works beside a running
+    /// node. This option has no variable and no key in the file.
+    #[arg(long)]
+    pub(crate) check: bool,
 
     /// Create a cluster with all nodes in --join. Start them all with the same list, which includes this node. If
     /// another node in the list belongs to a cluster already, this node joins that cluster.
@@ -116,6 +121,10 @@ pub(crate) struct ServeOptions {
     /// through --join, or else waits to be added. Set it on all nodes once the cluster is ready. --restore still works.
     #[arg(long)]
     pub(crate) existing_cluster: bool,
+    /// Turn on --existing-cluster if this file exists. The node writes it once it belongs to a cluster. Keep it outside
+    /// the data directory and its volume.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) existing_cluster_file: Option<PathBuf>,
     /// Join as a learner: it gets all data, but has no vote until it is promoted.
     #[arg(long)]
     pub(crate) learner: bool,
@@ -281,6 +290,10 @@ fn alike() -> impl FnMut(Arg) -> Arg {
     let mut heading = String::new();
     move |mut option| {
         heading = option.get_help_heading().unwrap_or(&heading).to_owned();
+        if option.get_id() == "check" {
+            // A service that inherited it would exit with 0 instead of running.
+            return option.help_heading(heading.clone());
+        }
         if matches!(option.get_action(), ArgAction::SetTrue) {
             option = option.action(ArgAction::Set).value_name("BOOL").value_parser(BoolishValueParser::new());
             option = option.num_args(0..=1).require_equals(true).default_missing_value("true").default_value("false");
@@ -381,6 +394,9 @@ fn with_keys(mut serve: Command, text: &str) -> Result<Command, String> {
         format!("line {line}: {}", error.message())
     })?;
     for (key, value) in &keys {
+        if key == "check" {
+            return Err("check: only on the command line".to_owned());
+        }
         let option = serve.get_arguments().find(|option| option.get_id() == key && key != "config");
         let option = option.ok_or_else(|| format!("{key}: `lockstead serve` has no such option"))?.clone();
         let (is_list, is_flag) =

@@ -36,7 +36,7 @@ fn file(text: &str) -> tempfile::NamedTempFile {
 
 #[test]
 fn every_option_has_a_heading_and_an_environment_variable() {
-    for option in serve().get_arguments() {
+    for option in serve().get_arguments().filter(|option| option.get_id() != "check") {
         let id = option.get_id().as_str();
         assert!(option.get_help_heading().is_some_and(|heading| !heading.is_empty()), "{id} has no heading");
         let variable = format!("LOCKSTEAD_{}", id.to_uppercase());

@@ -2,6 +2,8 @@
 
 use std::future::pending;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -21,6 +23,11 @@ use crate::system::inbox::{Received, Sender, let_through};
 
 /// The directory that lists the open descriptors of this process.
 pub(crate) const DESCRIPTORS: &str = "/proc/self/fd";
+
+/// The address of a Unix socket in the abstract namespace.
+pub(crate) fn abstract_socket(name: &[u8]) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(name)
+}
 
 /// The pending signals of a set that is blocked.
 pub(crate) struct SignalQueue(AsyncFd<SignalFd>);

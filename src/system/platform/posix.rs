@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::future::{Pending, poll_fn};
 use std::os::fd::{AsFd, RawFd};
+use std::os::unix::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::task::Poll;
@@ -19,6 +20,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::system::inbox::{Received, Sender};
 
 pub(crate) const DESCRIPTORS: &str = "/dev/fd";
+
+pub(crate) fn abstract_socket(_name: &[u8]) -> io::Result<SocketAddr> {
+    Err(io::ErrorKind::Unsupported.into())
+}
 
 /// A signal that nothing else uses. `sigwait` returns the lowest pending signal, so once it has returned this one, it has
 /// returned all earlier ones that ask for the end.
