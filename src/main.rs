@@ -28,7 +28,7 @@ use clap::CommandFactory;
 use crate::command_line::{Cli, Command};
 use crate::commands::{
     acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
-    man, member, recover, release, renew, status, upgrade, waiting, watch, whoami,
+    man, member, recover, release, renew, setup, status, upgrade, waiting, watch, whoami,
 };
 use crate::output::{Exit, Failure, say};
 
@@ -45,6 +45,7 @@ fn run() -> Result<Exit, Failure> {
     }
     match command {
         Command::Serve(options) => serve::run(options, &warnings),
+        Command::Setup(args) => setup::run(&args),
         Command::Dev(args) => dev::run(&args),
         Command::Exec(args) => exec::run(&args),
         Command::ExecHold(args) => exec::hold(&args),

@@ -4,7 +4,7 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
-    man, member, recover, release, renew, status, upgrade, waiting, watch, whoami,
+    man, member, recover, release, renew, setup, status, upgrade, waiting, watch, whoami,
 };
 use crate::serve;
 
@@ -37,6 +37,9 @@ pub(crate) enum Command {
     /// Run one node of a cluster.
     #[command(after_help = serve::AFTER_HELP)]
     Serve(Box<serve::ServeOptions>),
+    /// Write the certificates and the configuration of a new cluster, in a folder for each host.
+    #[command(after_help = setup::AFTER_HELP)]
+    Setup(setup::SetupArgs),
     /// Run a cluster on this machine, to try things out.
     #[command(after_help = dev::AFTER_HELP)]
     Dev(dev::DevArgs),

@@ -14,8 +14,8 @@ pub(super) const COMMANDS: [(&str, &[&str]); 3] = [
     (
         "Clusters",
         &[
-            "dev", "serve", "status", "member", "upgrade", "hold-off", "cert", "key", "whoami", "backup", "recover",
-            "bench",
+            "dev", "setup", "serve", "status", "member", "upgrade", "hold-off", "cert", "key", "whoami", "backup",
+            "recover", "bench",
         ],
     ),
     ("This program", &["completion", "man"]),

@@ -27,6 +27,7 @@ pub(crate) mod member;
 pub(crate) mod recover;
 pub(crate) mod release;
 pub(crate) mod renew;
+pub(crate) mod setup;
 pub(crate) mod status;
 pub(crate) mod upgrade;
 pub(crate) mod waiting;

@@ -33,6 +33,7 @@ mod restore;
 mod run;
 mod schedule;
 mod serve;
+mod setup;
 mod starts;
 mod stdout;
 mod terminal;

@@ -1,0 +1,133 @@
+//! The configuration of each host in a directory of `setup`, and the instructions that go with it.
+
+use std::collections::BTreeSet;
+use std::fs::{self, Permissions};
+use std::net::IpAddr;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use rustls::pki_types::DnsName;
+
+use super::authority::{Readers, failed, write};
+use super::names::Names;
+use crate::output::{Failure, fitted, shell_word};
+
+pub(crate) const CLIENT_PORT: u16 = 7401;
+const PEER_PORT: u16 = 7501;
+/// The other entries of the directory.
+const RESERVED: [&str; 3] = ["admin", "ca.key", "ca.pem"];
+
+/// The cluster that a host's configuration is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cluster {
+    New,
+    Existing,
+}
+
+/// Refuses hosts that can't be one cluster, and a directory whose name can't be printed in a command.
+pub(crate) fn check(dir: &Path, hosts: &[Names]) -> Result<(), Failure> {
+    if dir.to_str().is_none_or(|name| name.contains(char::is_control)) {
+        return Err(Failure::usage("the name of the directory must be UTF-8, without control characters"));
+    }
+    let mut seen = BTreeSet::new();
+    for names in hosts {
+        let first = &names.0[0];
+        let ip = first.parse::<IpAddr>().ok().map(|ip| ip.to_canonical());
+        let same_spelling = ip.map_or_else(|| first.trim_end_matches('.').to_ascii_lowercase(), |ip| ip.to_string());
+        let why = if ip.map_or_else(|| DnsName::try_from(first.as_str()).is_err(), is_no_host) {
+            "the other nodes can't connect to that: begin with the name or IP address of one host"
+        } else if RESERVED.contains(&same_spelling.as_str()) {
+            "the directory needs that name for itself: begin with the host's full name or IP address"
+        } else if !seen.insert(same_spelling) {
+            "another node has the same first name: each needs a host of its own"
+        } else if loopback(names).is_some() != loopback(&hosts[0]).is_some() {
+            "either all nodes have loopback addresses, or none: other hosts can't reach those"
+        } else {
+            continue;
+        };
+        return Err(Failure::usage(format!("--node {first}: {why}")));
+    }
+    Ok(())
+}
+
+fn is_no_host(ip: IpAddr) -> bool {
+    ip.is_unspecified() || ip.is_multicast() || matches!(ip, IpAddr::V4(ip) if ip.is_broadcast())
+}
+
+/// The host's address, if it is this machine's loopback.
+fn loopback(names: &Names) -> Option<IpAddr> {
+    let first = if names.0[0].eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { &names.0[0] };
+    first.parse().ok().filter(IpAddr::is_loopback)
+}
+
+/// Writes `lockstead.toml` into the folder of `host`, which is one of `all`.
+pub(crate) fn write_config(dir: &Path, host: &Names, all: &[Names], cluster: Cluster) -> Result<(), Failure> {
+    let folder = dir.join(host.dir_name());
+    let file = folder.join("lockstead.toml");
+    write(&file, &config(host, all, cluster), Readers::All)?;
+    // The service's user has to read them, and most ways to copy them keep their modes.
+    for (path, mode) in [(&folder, 0o755), (&file, 0o644), (&folder.join("tls/ca.pem"), 0o644)] {
+        fs::set_permissions(path, Permissions::from_mode(mode)).map_err(|error| failed(path, &error))?;
+    }
+    Ok(())
+}
+
+/// The names need no escaping: they have only letters, digits and `-.:`.
+fn config(host: &Names, all: &[Names], cluster: Cluster) -> String {
+    let name = host.in_url();
+    let listen = match loopback(host) {
+        // Several such nodes can share a machine.
+        Some(IpAddr::V4(ip)) => ip.to_string(),
+        Some(IpAddr::V6(ip)) => format!("[{ip}]"),
+        // It also takes IPv4, but a host without IPv6 refuses it.
+        None if host.0.iter().any(|name| name.contains(':')) => "[::]".to_owned(),
+        None => "0.0.0.0".to_owned(),
+    };
+    let listed: Vec<_> = all.iter().map(|names| format!("\"{}:{CLIENT_PORT}\"", names.in_url())).collect();
+    let join = if all.len() == 1 { String::new() } else { format!("join = [{}]\n", listed.join(", ")) };
+    let existing = if cluster == Cluster::Existing { "existing_cluster = true\n" } else { "" };
+    format!(
+        r#"# The node on {name}. This file belongs in /etc/lockstead.
+# Every option of `lockstead serve --help` can stand here, with underscores in its name: election_ms = 300.
+
+data_dir = "/var/lib/lockstead"
+tls_dir = "/etc/lockstead/tls"
+listen = "{listen}:{CLIENT_PORT}"
+peer_listen = "{listen}:{PEER_PORT}"
+advertise = "{name}:{CLIENT_PORT}"
+advertise_peer = "{name}:{PEER_PORT}"
+{join}bootstrap = true
+{existing}
+# The node writes this file once it belongs to a cluster. From then on it creates no other, even without its data.
+existing_cluster_file = "/etc/lockstead/state/existing-cluster"
+"#
+    )
+}
+
+/// A path for a printed command. `scp` would take one with a leading dash for an option, and one with a colon for a host.
+pub(crate) fn operand(path: &Path) -> String {
+    let first = path.iter().next().unwrap_or_default().to_string_lossy();
+    if first.starts_with(['-', '+']) || first.contains(':') {
+        shell_word(&Path::new(".").join(path))
+    } else {
+        shell_word(path)
+    }
+}
+
+/// Says which ports to open, and how to copy the folders of these hosts and start their nodes.
+pub(crate) fn instructions(dir: &Path, hosts: &[Names]) -> String {
+    let commands = hosts.iter().map(|names| {
+        let (folder, host, in_url) = (operand(&dir.join(names.dir_name())), &names.0[0], names.in_url());
+        let target = if host.contains(':') {
+            format!("'root@{in_url}:/etc/lockstead'")
+        } else {
+            format!("root@{host}:/etc/lockstead")
+        };
+        format!("\n  scp -r {folder}/* {target}\n  ssh root@{host} systemctl enable --now lockstead")
+    });
+    let steps = format!(
+        "On each host, install lockstead with its systemd unit. Open TCP port {CLIENT_PORT} to clients and the other \
+         nodes, and {PEER_PORT} to the other nodes only.\nThen copy each host's files, and start its node:"
+    );
+    fitted(&steps) + &commands.collect::<String>()
+}

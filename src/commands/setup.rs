@@ -1,0 +1,139 @@
+//! `lockstead setup`: the files of a new cluster, in a folder for each host and one for the administrator.
+
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf, absolute};
+
+use clap::Args;
+
+use super::cert::hosts::{self, CLIENT_PORT, Cluster, operand};
+use super::cert::{Ca, Layout, Names, Readers, failed, parse_names, print, write};
+use crate::output::{Exit, Failure, fitted, say, shell_word};
+
+pub(crate) const AFTER_HELP: &str = "Example: a cluster of three, with TLS
+  lockstead setup cluster --node n1.example --node n2.example --node n3.example
+
+It writes:
+  DIR/HOST/   lockstead.toml and tls/, for /etc/lockstead on that host
+  DIR/admin/  the administrator's certificate, and env.sh with the variables
+  DIR/ca.key  for `lockstead cert add DIR` and `lockstead cert renew DIR`";
+
+/// The most voters that a cluster has.
+const NODES_MAX: usize = 7;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct SetupArgs {
+    /// The directory to write, new or empty. Keep it away from the nodes: whoever has it can do everything.
+    dir: PathBuf,
+    /// One host's names and IP addresses. Nodes and clients reach it by the first. Separate them by commas, and repeat
+    /// the option for each host. A node listens on IPv6 only if it has such an address here.
+    #[arg(long = "node", value_name = "NAME,…", required = true, value_parser = parse_names)]
+    nodes: Vec<Names>,
+}
+
+pub(crate) fn run(SetupArgs { dir, nodes }: &SetupArgs) -> Result<Exit, Failure> {
+    if nodes.len() > NODES_MAX {
+        return Err(Failure::usage(format!("--node: a cluster has at most {NODES_MAX} voters. Use 1, 3, 5 or 7")));
+    }
+    hosts::check(dir, nodes)?;
+    let admin = absolute(dir.join("admin")).map_err(|error| failed(dir, &error))?;
+    fill(dir, |draft| {
+        Ca::create(draft, Layout::Hosts, nodes)?;
+        nodes.iter().try_for_each(|host| hosts::write_config(draft, host, nodes, Cluster::New))?;
+        write(&draft.join("admin/env.sh"), &variables(&admin, nodes), Readers::All)
+    })?;
+    if nodes.len() % 2 == 0 {
+        let (count, fewer) = (nodes.len(), nodes.len() - 1);
+        say(&format!("{count} nodes tolerate no more failures than {fewer}. Each --node is one host"));
+    } else if nodes.len() == 1 {
+        say("this is a cluster of one node, which tolerates no failure. For more, repeat --node for each host");
+    }
+    let keep = format!(
+        "Keep {} away from the nodes: whoever has ca.key or admin/ can do everything. To use the cluster as its \
+         administrator:",
+        shell_word(dir)
+    );
+    let (steps, env) = (hosts::instructions(dir, nodes), operand(&dir.join("admin/env.sh")));
+    print(&format!("{steps}\n{}\n  . {env}\n  lockstead status", fitted(&keep)))
+}
+
+/// Gives `dir` all that `write_all` writes into a draft of it, or else leaves everything as it was.
+fn fill(dir: &Path, write_all: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
+    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && path.symlink_metadata().is_err();
+    let created: Vec<_> = dir.ancestors().take_while(is_missing).collect();
+    let filled = fill_existing(dir, write_all);
+    if filled.is_err() {
+        for dir in created {
+            // This removes only an empty directory.
+            let _kept = fs::remove_dir(dir);
+        }
+    }
+    filled
+}
+
+fn fill_existing(dir: &Path, write_all: impl FnOnce(&Path) -> Result<(), Failure>) -> Result<(), Failure> {
+    let failed = |error: io::Error| failed(dir, &error);
+    let check_entries = |expected| {
+        if fs::read_dir(dir).map_err(failed)?.nth(expected).is_none() {
+            return Ok(());
+        }
+        let advice = "To add a host to its cluster, use `lockstead cert add`";
+        Err(Failure::usage(format!("{} is not empty, and nothing was written. {advice}", dir.display())))
+    };
+    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(failed)?;
+    check_entries(0)?;
+    // The draft lies inside, because `dir` may be a mount point or the current directory, which a rename can't replace.
+    let draft = tempfile::Builder::new().prefix(".unfinished-").tempdir_in(dir).map_err(failed)?;
+    write_all(draft.path())?;
+    // Of two commands that run at once, at most one gets past this.
+    check_entries(1)?;
+    let entries = fs::read_dir(draft.path()).and_then(Iterator::collect::<io::Result<Vec<_>>>).map_err(failed)?;
+    for (done, entry) in entries.iter().enumerate() {
+        if let Err(error) = fs::rename(entry.path(), dir.join(entry.file_name())) {
+            for moved in &entries[..done] {
+                let _stays = fs::rename(dir.join(moved.file_name()), moved.path());
+            }
+            return Err(failed(error));
+        }
+    }
+    Ok(())
+}
+
+/// The administrator's `env.sh`. It finds its folder wherever that is copied, and `admin` is where it was made.
+fn variables(admin: &Path, nodes: &[Names]) -> String {
+    let endpoints: Vec<_> = nodes.iter().map(|names| format!("https://{}:{CLIENT_PORT}", names.in_url())).collect();
+    let (endpoints, admin) = (endpoints.join(","), shell_word(admin));
+    format!(
+        r#"# The administrator's variables. Load them with: . ./env.sh
+if [ -n "${{BASH_VERSION-}}${{ZSH_VERSION-}}" ]; then
+    lockstead_admin=$(CDPATH='' cd -- "$(dirname -- "${{BASH_SOURCE:-$0}}")" >/dev/null && pwd)
+elif [ -f env.sh ] && [ -f admin.pem ]; then
+    # Other shells don't say where this file is.
+    lockstead_admin=$PWD
+else
+    lockstead_admin={admin}
+fi
+[ -f "$lockstead_admin/admin.pem" ] || echo 'env.sh: admin.pem was not found: load this file from its own folder' >&2
+export LOCKSTEAD_ENDPOINTS='{endpoints}'
+export LOCKSTEAD_CA="$lockstead_admin/ca.pem"
+export LOCKSTEAD_CERT="$lockstead_admin/admin.pem"
+unset lockstead_admin
+"#
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_halfway_leaves_nothing_behind() {
+        let home = tempfile::tempdir().unwrap();
+        for dir in [home.path().join("new/cluster"), home.path().to_owned()] {
+            let half = |draft: &Path| write(&draft.join("ca.key"), "", Readers::Owner).and(Err(Failure::usage("full")));
+            assert_eq!(fill(&dir, half).unwrap_err().message, "full");
+            assert_eq!(fs::read_dir(home.path()).unwrap().count(), 0);
+        }
+    }
+}
