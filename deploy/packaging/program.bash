@@ -71,6 +71,7 @@ make_deb() {
     # With a tilde, dpkg sorts 1.0.0~rc1 before 1.0.0.
     local tree=$work/$arch/deb deb_version=${version/-/\~} size_kib
     install -D -m 755 "$program" "$tree/usr/bin/lockstead"
+    # Every node has replaced this file, so any change to the sample makes dpkg ask a question at the next upgrade.
     install -D -m 644 deploy/lockstead.toml "$tree/etc/lockstead/lockstead.toml"
     cp -r "$share" "$tree/usr"
     mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
