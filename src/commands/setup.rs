@@ -43,7 +43,7 @@ pub(crate) fn run(SetupArgs { dir, nodes }: &SetupArgs) -> Result<Exit, Failure>
         nodes.iter().try_for_each(|host| hosts::write_config(draft, host, nodes, Cluster::New))?;
         write(&draft.join("admin/env.sh"), &variables(&admin, nodes), Readers::All)
     })?;
-    if nodes.len() % 2 == 0 {
+    if nodes.len().is_multiple_of(2) {
         let (count, fewer) = (nodes.len(), nodes.len() - 1);
         say(&format!("{count} nodes tolerate no more failures than {fewer}. Each --node is one host"));
     } else if nodes.len() == 1 {

@@ -72,8 +72,8 @@ impl PeerPorts {
             if *address == own.api || other.peer == own.peer {
                 let taken = if *address == own.api { &own.api } else { &own.peer };
                 return Ok(Some(format!(
-                    "this node advertises {taken}, which belongs to the node at {address}: does this host have the \
-                     configuration of another? Check --advertise and --advertise-peer"
+                    "this node advertises {taken}, but the node at {address} has that address too: does one host have \
+                     the configuration of another? Check --advertise and --advertise-peer on both"
                 )));
             }
         }

@@ -169,9 +169,13 @@ fn a_restart_ends_when_the_member_is_ready_and_a_cold_start_waits_for_no_other_n
     let mut all = Service::all(home.path(), 2);
     assert!(all[0].start().starts_with("waiting to create or join"));
     all[1].start();
-    all.iter().for_each(|service| service.wait_until_says("ready: node"));
+    for service in &all {
+        service.wait_until_says("ready: node");
+    }
 
-    all.iter_mut().for_each(|service| service.node.kill());
+    for service in &mut all {
+        service.node.kill();
+    }
     assert!(all[0].start().starts_with("not ready yet"));
     assert_eq!(all[1].start(), "running");
 
