@@ -95,7 +95,7 @@ async fn first_member<'a>(
         match answer {
             Ok(reply) if reply.outcome.cluster_id.is_none() && reply.outcome.peer == own => {}
             Ok(reply) if reply.outcome.cluster_id.is_none() => {
-                why.push(format!("{endpoint} belongs to no cluster yet"))
+                why.push(format!("{endpoint} belongs to no cluster yet"));
             }
             // Another host's loopback address may equal this node's. The caller finds that out.
             Ok(reply) if peers_in(&reply.outcome, own).is_empty() && reply.outcome.node_id == own_id => {

@@ -83,8 +83,8 @@ fn config(host: &Names, all: &[Names], cluster: Cluster) -> String {
         None if host.0.iter().any(|name| name.contains(':')) => "[::]".to_owned(),
         None => "0.0.0.0".to_owned(),
     };
-    let listed: Vec<_> = all.iter().map(|names| format!("\"{}:{CLIENT_PORT}\"", names.in_url())).collect();
-    let join = if all.len() == 1 { String::new() } else { format!("join = [{}]\n", listed.join(", ")) };
+    let addresses: Vec<_> = all.iter().map(|names| format!("\"{}:{CLIENT_PORT}\"", names.in_url())).collect();
+    let join = if all.len() == 1 { String::new() } else { format!("join = [{}]\n", addresses.join(", ")) };
     let existing = if cluster == Cluster::Existing { "existing_cluster = true\n" } else { "" };
     format!(
         r#"# The node on {name}. This file belongs in /etc/lockstead.
