@@ -63,6 +63,7 @@ impl<'a> Node<'a> {
         for (name, _) in env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("LOCKSTEAD_")) {
             command.env_remove(name);
         }
+        command.env_remove("NOTIFY_SOCKET");
         command.env("LOCKSTEAD_EXIT_WITH_PARENT", std::process::id().to_string());
         command.args(["serve", "--bootstrap", "--node-id", &id.to_string()]);
         command.args(["--listen", &listen.to_string()]);
