@@ -31,6 +31,8 @@ pub const CRON_BYTES_MAX: usize = 256;
 pub const HOST_BYTES_MAX: usize = 64;
 /// The most that the keys and values of a hold's metadata may take together, in bytes of UTF-8.
 pub const METADATA_BYTES_MAX: usize = 4_096;
+/// The lock that each node reads to learn whether its requests are decided.
+pub const PROBE_NAME: &str = "is anybody there";
 
 /// A text outside the bounds of what it should be.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

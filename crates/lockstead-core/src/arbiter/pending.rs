@@ -1,8 +1,8 @@
 //! The requests that no round has taken up yet, and the order in which they are decided.
 //!
 //! A late acquire only waits, but a late renewal loses a lock. So the requests of holders go *first*: renewals, releases,
-//! cancels and give-backs, the acquires of owners, and swaps that only retime. All others follow in the order of
-//! [`QueuePosition`]. Any order would be linearizable, because none of the pending requests has been answered.
+//! cancels and give-backs, the acquires of owners, and swaps that only retime. So do the nodes' probes. All others follow in
+//! the order of [`QueuePosition`]. Any order would be linearizable, because no pending request has been answered.
 //!
 //! Invariants:
 //! 1. Going first never changes which acquire gets a lock. An owner's acquire that turns out not to be a renewal is put
@@ -17,7 +17,7 @@ use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::QueuePosition;
 use super::view::is_expired;
-use crate::name::LockKey;
+use crate::name::{LockKey, PROBE_NAME};
 use crate::request::{Op, Request, RequestNumber};
 use crate::swap::Change;
 
@@ -49,6 +49,8 @@ impl Rank {
         match &request.op {
             Op::Acquire(acquire) if acquire.owner.is_some() => Self::Owner(request.number),
             Op::Renew(_) | Op::Release(_) | Op::Cancel(_) | Op::GiveBack(_) => Self::Holder(request.number),
+            // Behind a flood of acquires it would time out, and all followers would turn their holders away.
+            Op::Get(get) if get.lock.name() == PROBE_NAME => Self::Holder(request.number),
             Op::Swap(swap)
                 if swap.writes()
                     && swap.steps.iter().all(|step| matches!(step.change, None | Some(Change::Retime(..)))) =>

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use lockstead_core::{Caller, LockKey, LockName, Op, Proof, Renew};
+use lockstead_core::name::PROBE_NAME;
+use lockstead_core::{Caller, Get, LockKey, LockName, Op};
 use tokio::time::{Instant, sleep};
 
 use super::Health;
@@ -11,7 +12,7 @@ use crate::error::NotReady;
 use crate::vitals::Trouble;
 
 /// The pause after a probe that failed.
-const PROBE_AGAIN: Duration = Duration::from_millis(50);
+const READ_AGAIN: Duration = Duration::from_millis(50);
 /// See [`Health::is_cut_off`].
 const CUT_OFF_AFTER: Duration = Duration::from_mins(1);
 
@@ -74,28 +75,24 @@ impl Health {
     /// Probes whether requests that come to this node are decided, until the future is dropped.
     ///
     /// A follower may hear a leader that has no quorum, or a leader that the follower can't call. So each node
-    /// regularly sends a request along the path that its clients' requests take. A leader that takes requests sends none,
+    /// regularly sends a read along the path that its clients' requests take. A leader that takes requests sends none,
     /// because the acknowledgements of its quorum prove the same.
-    ///
-    /// The request is a renewal without a token, which writes nothing. A read would queue behind a flood of acquires, and
-    /// all followers would turn away the holders that the leader still serves.
     pub(crate) async fn keep_probing(self: Arc<Self>) {
-        let name = LockName::parse("is anybody there").expect("a name of 16 bytes");
-        let probe =
-            Op::Renew(Renew { lock: LockKey::in_default(&name), proof: Proof::Token(None), ttl: None, done: false });
+        let name = LockName::parse(PROBE_NAME).expect("a name of 16 bytes");
+        let read = Op::Get(Get { lock: LockKey::in_default(&name) });
         let every = self.node.config.election() * 2;
         loop {
             let sent = Instant::now();
             let is_decided = if self.leader.is_open() {
                 self.node.is_active(self.node.id())
             } else {
-                self.requests.submit(Caller::Trusted, probe.clone(), self.node.timing.contact()).await.is_ok()
+                self.requests.submit(Caller::Trusted, read.clone(), self.node.timing.contact()).await.is_ok()
             };
             if is_decided {
                 self.last_success.send_replace(Some(sent));
                 sleep(every).await;
             } else {
-                sleep(PROBE_AGAIN).await;
+                sleep(READ_AGAIN).await;
             }
         }
     }
