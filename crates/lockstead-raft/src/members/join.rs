@@ -174,7 +174,12 @@ impl Members {
     /// Records a member's start count and version in the membership. Its addresses stay, because only an operator
     /// changes them.
     pub(crate) async fn record(&self, node_id: NodeId, announced: &Member) -> PeerAnswer {
-        let recorded = self.in_turn_with(Instant::now() + CHANGE_TIME_MAX, || Ok(self.plan_record(node_id, announced)));
+        let ends = Instant::now() + CHANGE_TIME_MAX;
+        // The member asks again and again. Without a quorum, each try would be logged as a change, and then fail.
+        if let Err(answer) = self.check_leadership(ends).await {
+            return answer;
+        }
+        let recorded = self.in_turn_with(ends, || Ok(self.plan_record(node_id, announced)));
         recorded.await.map_or_else(|answer| answer, |changed| PeerAnswer::Changed(self.reply(changed, None)))
     }
 

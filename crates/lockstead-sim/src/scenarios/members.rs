@@ -112,6 +112,21 @@ fn a_newcomer_gets_no_vote_beside_a_voter_that_only_the_leader_knows_to_be_unhea
 }
 
 #[test]
+fn a_leader_without_a_quorum_logs_no_restart_that_it_cannot_record() {
+    play(Plan::plain(5), async |stage| {
+        let (leader, [back, rest @ ..]) = stage.leader_and_followers::<4>();
+        let (first, others) = (stage.kill(&[back]), stage.kill(&rest));
+        sleep_ms(3_000).await;
+        stage.heal(first);
+        sleep_ms(15_000).await;
+        assert!(!Stage::has_logged(leader, "record the restart"));
+        stage.heal(others);
+        let is_recorded = || stage.view(leader).members.iter().any(|it| it.id == back as u64 && it.starts == 2);
+        stage.until("the restart is recorded", 20_000, is_recorded).await;
+    });
+}
+
+#[test]
 fn a_change_that_would_lose_the_quorum_is_refused() {
     play(Plan::plain(3), async |stage| {
         let (leader, followers) = (stage.leader(), stage.followers());
