@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf, absolute};
 
 use clap::Args;
 
-use super::cert::hosts::{self, CLIENT_PORT, Cluster, operand};
+use super::cert::hosts::{self, Cluster, operand};
 use super::cert::{Ca, Layout, Names, Readers, failed, parse_names, print, write};
 use crate::output::{Exit, Failure, fitted, say, shell_word};
 
@@ -102,8 +102,7 @@ fn fill_existing(dir: &Path, write_all: impl FnOnce(&Path) -> Result<(), Failure
 
 /// The administrator's `env.sh`. It finds its folder wherever that is copied, and `admin` is where it was made.
 fn variables(admin: &Path, nodes: &[Names]) -> String {
-    let endpoints: Vec<_> = nodes.iter().map(|names| format!("https://{}:{CLIENT_PORT}", names.in_url())).collect();
-    let (endpoints, admin) = (endpoints.join(","), shell_word(admin));
+    let (endpoints, admin) = (hosts::endpoints(nodes), shell_word(admin));
     format!(
         r#"# The administrator's variables. Load them with: . ./env.sh
 if [ -n "${{BASH_VERSION-}}${{ZSH_VERSION-}}" ]; then

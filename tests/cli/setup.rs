@@ -42,6 +42,20 @@ fn each_host_gets_a_configuration_that_passes_the_check_with_its_own_certificate
 }
 
 #[test]
+fn an_added_host_is_listed_in_the_older_folders() {
+    let home = TempDir::new().unwrap();
+    let text = |file: &str| fs::read_to_string(home.path().join("c").join(file)).unwrap();
+    sh(&home, "lockstead setup c --node n1; lockstead cert add c --node n2").must_exit(0);
+    assert!(text("n1/lockstead.toml").ends_with("\njoin = [\"n1:7401\", \"n2:7401\"]\n"));
+
+    let edits = r"sed -i 's/$/\r/' c/n1/lockstead.toml; sed -i 's/^join = \[/&\n/' c/n2/lockstead.toml";
+    let added = sh(&home, &format!("{edits}; lockstead cert add c --node n3")).must_exit(0);
+    assert!(text("n1/lockstead.toml").ends_with("\njoin = [\"n1:7401\", \"n2:7401\", \"n3:7401\"]\r\n"));
+    assert!(added.stdout.contains("Edit these yourself: c/n2/lockstead.toml."), "{added:?}");
+    assert!(text("admin/env.sh").contains("ENDPOINTS='https://n1:7401,https://n2:7401,https://n3:7401'\n"));
+}
+
+#[test]
 fn nothing_is_overwritten_and_wrong_hosts_leave_nothing_behind() {
     let home = TempDir::new().unwrap();
     for (nodes, why) in [

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use rustls::pki_types::DnsName;
 
@@ -12,7 +12,7 @@ use super::authority::{Readers, failed, write};
 use super::names::Names;
 use crate::output::{Failure, fitted, shell_word};
 
-pub(crate) const CLIENT_PORT: u16 = 7401;
+const CLIENT_PORT: u16 = 7401;
 const PEER_PORT: u16 = 7501;
 /// The other entries of the directory.
 const RESERVED: [&str; 3] = ["admin", "ca.key", "ca.pem"];
@@ -72,6 +72,62 @@ pub(crate) fn write_config(dir: &Path, host: &Names, all: &[Names], cluster: Clu
     Ok(())
 }
 
+/// Puts the `added` hosts, which are among `all`, into `join` in the older hosts' folders, and the
+/// administrator's endpoints. Returns what is left to do.
+///
+/// An older host may be installed anew from its folder. If its `join` lacked the nodes that have the data, it would
+/// create a second cluster.
+pub(crate) fn extend_lists(dir: &Path, all: &[Names], added: &[Names]) -> Result<String, Failure> {
+    let mut by_hand = Vec::new();
+    let mut change = |file: PathBuf, edit: &dyn Fn(&str) -> Option<String>| {
+        let Some(text) = fs::read_to_string(&file).ok().and_then(|text| edit(&text)) else {
+            by_hand.push(shell_word(&file));
+            return Ok(());
+        };
+        write(&file, &text, Readers::All)?;
+        fs::set_permissions(&file, Permissions::from_mode(0o644)).map_err(|error| failed(&file, &error))
+    };
+    for host in all.iter().filter(|host| !added.contains(host)) {
+        change(dir.join(host.dir_name()).join("lockstead.toml"), &|text| with_join(text, all, added))?;
+    }
+    change(dir.join("admin/env.sh"), &|text| {
+        extended(text, ("export LOCKSTEAD_ENDPOINTS='", "'"), &format!(",{}", endpoints(added)))
+    })?;
+    let by_hand =
+        if by_hand.is_empty() { String::new() } else { format!(" Edit these yourself: {}.", by_hand.join(", ")) };
+    Ok(fitted(&format!(
+        "The other hosts' folders and admin/env.sh now list the new hosts.{by_hand} Add them to `join` on the running hosts \
+         too, which needs no restart, and to your clients' endpoints.\nA host that is added never creates a cluster. If \
+         yours has not started yet, run `lockstead setup` again with all hosts."
+    )))
+}
+
+/// A configuration whose `join` has the added hosts. `None` if somebody has given the list another form.
+fn with_join(text: &str, all: &[Names], added: &[Names]) -> Option<String> {
+    let keys = |text: &str| text.trim_start_matches('\u{feff}').parse::<toml::Table>().ok();
+    let changed = if keys(text)?.contains_key("join") {
+        extended(text, ("join = [", "]"), &format!(", {}", join_list(added)))?
+    } else {
+        format!("{}\njoin = [{}]\n", text.trim_end(), join_list(all))
+    };
+    keys(&changed).map(|_| changed)
+}
+
+/// Puts `more` before the `end` of the line that has this `start` and `end`.
+fn extended(text: &str, (start, end): (&str, &str), more: &str) -> Option<String> {
+    let line = text.lines().map(str::trim_end).find(|line| line.starts_with(start))?;
+    Some(text.replace(line, &format!("{}{more}{end}", line.strip_suffix(end)?)))
+}
+
+fn join_list(hosts: &[Names]) -> String {
+    hosts.iter().map(|names| format!("\"{}:{CLIENT_PORT}\"", names.in_url())).collect::<Vec<_>>().join(", ")
+}
+
+/// The value of `LOCKSTEAD_ENDPOINTS`.
+pub(crate) fn endpoints(hosts: &[Names]) -> String {
+    hosts.iter().map(|names| format!("https://{}:{CLIENT_PORT}", names.in_url())).collect::<Vec<_>>().join(",")
+}
+
 /// The names need no escaping: they have only letters, digits and `-.:`.
 fn config(host: &Names, all: &[Names], cluster: Cluster) -> String {
     let name = host.in_url();
@@ -83,8 +139,7 @@ fn config(host: &Names, all: &[Names], cluster: Cluster) -> String {
         None if host.0.iter().any(|name| name.contains(':')) => "[::]".to_owned(),
         None => "0.0.0.0".to_owned(),
     };
-    let addresses: Vec<_> = all.iter().map(|names| format!("\"{}:{CLIENT_PORT}\"", names.in_url())).collect();
-    let join = if all.len() == 1 { String::new() } else { format!("join = [{}]\n", addresses.join(", ")) };
+    let join = if all.len() == 1 { String::new() } else { format!("join = [{}]\n", join_list(all)) };
     let existing = if cluster == Cluster::Existing { "existing_cluster = true\n" } else { "" };
     format!(
         r#"# The node on {name}. This file belongs in /etc/lockstead.

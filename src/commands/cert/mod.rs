@@ -102,7 +102,8 @@ fn add_hosts(ca: &Ca<'_>, dir: &Path, added: &[Names]) -> Result<Exit, Failure> 
         ca.add_node(names)?;
         hosts::write_config(dir, names, &all, hosts::Cluster::Existing)?;
     }
-    print(&hosts::instructions(dir, added))
+    let lists = hosts::extend_lists(dir, &all, added)?;
+    print(&format!("{}\n{lists}", hosts::instructions(dir, added)))
 }
 
 fn what_to_copy(dir: &Path, nodes: &[Names]) -> String {
