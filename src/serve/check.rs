@@ -1,17 +1,22 @@
 //! `serve --check`: the refusals of a start that need neither its ports nor its log.
 //!
 //! It takes no lock and writes nothing, so it can run beside the node. It also fails where a node would start and be of
-//! no use: it would wait for its name, or clients would refuse its certificate.
+//! no use: it would wait for DNS, or clients would refuse its certificate.
 
-use std::io;
 use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::time::SystemTime;
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+use std::{env, io};
 
+use futures::future::join_all;
 use lockstead_core::Level;
 use lockstead_raft::OpenError;
 use rustix::process::geteuid;
 use serde::Deserialize;
+use tokio::net::lookup_host;
+use tokio::time::timeout;
 use tracing::warn;
 
 use super::config::{NodeConfig, ServeOptions, StartMode};
@@ -22,6 +27,8 @@ use crate::output::{Exit, Failure, escaped};
 use crate::system::{check_can_create, read_file};
 
 const IDENTITY_BYTES_MAX: u64 = 64 * 1_024;
+/// It covers one name server that is down.
+const LOOK_UP_TIME_MAX: Duration = Duration::from_secs(8);
 
 /// The parts of `identity.json` that decide how a node starts. The file is replaced in one step, so it needs no lock.
 #[derive(Deserialize)]
@@ -32,6 +39,7 @@ struct Identity {
 }
 
 pub(super) async fn run(options: ServeOptions) -> Result<Exit, Failure> {
+    run_as_owner(&options.data_dir);
     let (config, tls) = prepare(options).await?;
     let options = &config.options;
     let listeners = [("--listen", config.listen), ("--peer-listen", config.peer_listen)];
@@ -60,6 +68,7 @@ pub(super) async fn run(options: ServeOptions) -> Result<Exit, Failure> {
             return Err(Failure::usage(restore::NOT_EMPTY));
         }
         Some(Identity { node_id, cluster_id: Some(cluster), .. }) => {
+            check_names(options).await?;
             format!("is node {node_id} of cluster {}", escaped(&cluster))
         }
         Some(_) => reach::check_options(&config).await.and_then(|()| plan_of_new(&config))?.to_owned(),
@@ -68,6 +77,41 @@ pub(super) async fn run(options: ServeOptions) -> Result<Exit, Failure> {
     let line = format!("ok: this node {plan}; clients reach it at {}, and peers at {}", own.api, own.peer);
     print_line(line.as_bytes()).map_err(|error| Failure::new(Exit::Internal, error))?;
     Ok(Exit::Done)
+}
+
+/// Root can read every file, so it checks as the user who owns the data, in this process. Returns if there is no need for
+/// that, or it fails.
+fn run_as_owner(data_dir: &Path) {
+    let found = data_dir.join("node").symlink_metadata();
+    if let (Ok(found), Ok(program)) = (found, env::current_exe())
+        && geteuid().is_root()
+        && found.uid() != 0
+    {
+        let error = Command::new(program).args(env::args_os().skip(1)).uid(found.uid()).gid(found.gid()).exec();
+        warn!(%error, "can't check as uid {}, which owns the data, so its rights to files are not checked", found.uid());
+    }
+}
+
+/// A running member knows the others' addresses, but forgets them at a restart.
+async fn check_names(options: &ServeOptions) -> Result<(), Failure> {
+    let look_ups = options.join.iter().map(async |node| {
+        let found = timeout(LOOK_UP_TIME_MAX, lookup_host(node.authority())).await;
+        let error = found.unwrap_or_else(|late| Err(late.into())).err()?;
+        Some(format!("{}: {error}", node.host()))
+    });
+    let errors: Vec<_> = join_all(look_ups).await.into_iter().flatten().collect();
+    let text = format!("names in --join don't resolve: {}", errors.join("; "));
+    match errors.len() {
+        0 => {}
+        failed if 2 * failed < options.join.len() => warn!("{text}"),
+        _ => {
+            return Err(Failure::new(
+                Exit::Unavailable,
+                format!("after a restart this node would wait, because {text}"),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// What a node that belongs to no cluster would do.
@@ -88,7 +132,7 @@ fn plan_of_new(config: &NodeConfig) -> Result<&'static str, Failure> {
     }
 }
 
-/// Checks that this user could use the data directory. Root may check for the user of a service.
+/// Checks that this user could use the data directory.
 fn check_directory(data_dir: &Path) -> Result<(), OpenError> {
     let path = data_dir.join("node");
     let (Ok(found), me) = (path.symlink_metadata(), geteuid()) else {
@@ -99,12 +143,9 @@ fn check_directory(data_dir: &Path) -> Result<(), OpenError> {
         let why = "must be a directory and not a link. To use another disk, move the whole data directory there";
         return Err(OpenError::Unsafe { path, why: why.to_owned() });
     }
-    if owner != me.as_raw() {
+    if owner != me.as_raw() && !me.is_root() {
         let why = format!("belongs to uid {owner}, and this is uid {}: run it as uid {owner}", me.as_raw());
-        if !me.is_root() {
-            return Err(OpenError::Unsafe { path, why });
-        }
-        warn!("{} {why} to check that this user can read all files", path.display());
+        return Err(OpenError::Unsafe { path, why });
     }
     check_can_create(&path).map_err(|(path, source)| OpenError::Io { path, source })
 }

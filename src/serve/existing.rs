@@ -30,7 +30,7 @@ pub(super) fn why_waiting(options: &ServeOptions) -> String {
     let (cause, way_out) = match options.existing_cluster_file.as_ref().filter(|file| file.exists()) {
         Some(file) => (
             format!("{} (--existing-cluster-file)", file.display()),
-            "To create a new cluster on purpose, delete that file on all hosts, and restart the nodes",
+            "If all nodes have lost their data, restore a backup. Delete that file only if no lock can still be held",
         ),
         None => ("--existing-cluster".to_owned(), "For a first install, leave the option out"),
     };

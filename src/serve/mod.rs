@@ -144,6 +144,7 @@ async fn serve(options: Box<ServeOptions>) -> Result<Exit, Failure> {
     if matches!(end, End::Stopped(_)) && node.replica.has_lost_data() {
         // A supervisor would restart it, and an empty node may found a new cluster while the old locks are still held.
         error!("{STAYS_WITHOUT_DATA}");
+        start_up::data_is_lost();
         tokio::select! {
             () = async { node.replica.shutdown().await; pending().await } => {}
             _ = signals.next() => {}

@@ -34,6 +34,11 @@ pub(super) fn ready() {
     tell("READY=1\n", "running");
 }
 
+/// The process stays, so `systemctl status` would show nothing wrong.
+pub(super) fn data_is_lost() {
+    tell("", "ITS DATA IS LOST, and it takes no part in its cluster: see the log");
+}
+
 /// Ends the start of a node that is not a member yet. If the nodes that it needs are there, it first gets time to enter,
 /// so that a new cluster works when the start of its last node returns.
 pub(super) async fn while_entering(options: &ServeOptions, own: &Addresses) -> Infallible {

@@ -25,6 +25,7 @@ from machines import Network
 
 HOSTS = ["n1.example", "n2.example", "n3.example"]
 TTL_SECONDS = 10
+CHECK = "lockstead serve --check --config /etc/lockstead/lockstead.toml"
 AS_ADMIN = ". cluster/admin/env.sh; "
 
 
@@ -74,6 +75,9 @@ def rolling_restart(_: Network) -> None:
         run(printed("Stop and restart"))
         for host in HOSTS:
             expect(run(f"ssh {host} grep -c ^ready: /node.log") == "2\n", f"{host} was restarted, and is ready")
+    run("ssh n1.example chmod 600 /etc/lockstead/lockstead.toml")
+    expect("denied" in run(f"ssh n1.example {CHECK} 2>&1 || true"), "root checks what the service's user can read")
+    run("ssh n1.example chmod 644 /etc/lockstead/lockstead.toml")
     # A key that is copied as a new file belongs to root.
     run("lockstead cert renew cluster; ssh n1.example rm -r /etc/lockstead/tls")
     run("scp -r cluster/n1.example/tls n1.example:/etc/lockstead; ssh n1.example systemctl reload lockstead")
@@ -85,6 +89,7 @@ def dns_outage(network: Network) -> None:
     leader = next(host for host in HOSTS if re.search(rf"(?m)^(?=.*leader).*{host}", leader))
     with holding() as holder:
         network.dns.is_down = True
+        expect("would wait" in run(f"ssh {leader} {CHECK} 2>&1 || true"), "a check fails while DNS is down")
         run(f"ssh {leader} 'systemctl kill --signal KILL lockstead && systemctl stop lockstead'")
         with suppress(subprocess.TimeoutExpired):
             holder.wait(timeout=2 * TTL_SECONDS)
@@ -96,7 +101,9 @@ def dns_outage(network: Network) -> None:
 def cold_start(_: Network) -> None:
     each = f"for host in {' '.join(HOSTS)}; do ssh $host"
     run(f"{each} systemctl stop lockstead; done; {each} systemctl start lockstead; done; {AS_ADMIN}lockstead list")
-    run(f"{each} 'systemctl stop lockstead; rm -r /var/lib/lockstead/node'; done")
+    run(f"{each} rm -r /var/lib/lockstead/node; done")
+    eventually("systemd shows the loss", lambda: "LOST" in run("ssh n1.example systemctl show -P StatusText lockstead"))
+    run(f"{each} systemctl stop lockstead; done")
     # Not even a new copy of the files allows a second cluster.
     run(printed("Three hosts").partition("\n")[2].replace("lockstead status", ""))
     run(f"{each} grep -q forbids.creating.one /node.log; done")
