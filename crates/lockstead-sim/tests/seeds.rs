@@ -116,6 +116,4 @@ finds! {
     a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" breaks Agreement,
     a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" breaks Terms,
     a_cancel_that_ends_the_kept_hold_is_found: "cancel-ends-kept" breaks NoEarlyEnd,
-    #[ignore = "needs a minute"]
-    a_poll_that_loses_its_place_is_found: "poll-loses-place" breaks Order,
 }

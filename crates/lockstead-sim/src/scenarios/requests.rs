@@ -6,6 +6,8 @@ use futures::future::join;
 use lockstead_core::{Caller, Op, OwnerName};
 
 use super::*;
+use crate::report::Rule;
+use crate::workload::{Kind, Workload};
 
 #[test]
 fn a_grant_that_reaches_nobody_is_given_back_at_whichever_moment_its_caller_leaves() {
@@ -118,4 +120,22 @@ fn a_request_id_finds_its_grant_through_another_node_but_not_with_other_terms() 
         let reply = stage.call(3, |replica| async move { replica.submit(Caller::Trusted, op, time_left).await }).await;
         assert_eq!(reply.unwrap().outcome, Outcome::RequestIdReused);
     });
+}
+
+/// The order of polls is judged only in a calm, so few random seeds would find the bug.
+#[test]
+fn waiters_keep_their_places_between_polls_and_a_leader_that_forgets_them_is_found() {
+    let broken_rule = |bug| {
+        let plan = Plan { kinds: vec![Kind::Poll], clients: 6, locks: 1, abandoned_percent: 5, ..Plan::plain(3) };
+        let report = crate::play(1, bug, plan, Dice::new(1), async |world| {
+            operator::found(&world).await;
+            let _workload = Workload::start(&world);
+            sleep_ms(1_000).await;
+            world.judge.lock().begin_calm();
+            sleep_ms(60_000).await;
+        });
+        report.violation.map(|violation| violation.rule)
+    };
+    assert_eq!(broken_rule(""), None);
+    assert_eq!(broken_rule("poll-loses-place"), Some(Rule::Order));
 }
