@@ -148,7 +148,7 @@ impl Known {
             && self.warned_at.is_none_or(|at| at.elapsed() >= WARN_AGAIN)
         {
             self.warned_at = Some(Instant::now());
-            tracing::warn!("using the last addresses of {name}, because DNS doesn't answer in time for it: {why}");
+            tracing::warn!("using the last addresses of {name}, because its DNS look-up failed or was slow: {why}");
         }
     }
 
