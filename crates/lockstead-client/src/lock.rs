@@ -258,11 +258,12 @@ impl Lock {
         }
         let (mut sender, answer) = oneshot::channel();
         let (lock, caller) = (self.clone(), Caller::current());
-        tokio::spawn(async move {
+        // Boxed, because a task is an aligned allocation. glibc reuses large ones badly between the guards that stay.
+        tokio::spawn(Box::pin(async move {
             let acquired = lock.acquire_for(caller, sender.closed()).await;
             // If nobody takes the guard, it is dropped and so released.
             let _nobody = sender.send(acquired);
-        });
+        }));
         answer.await.unwrap_or(Ok(None))?.ok_or_else(|| CallError::shut_down().into())
     }
 
