@@ -22,7 +22,7 @@ use crate::route::Router;
 use crate::verdict::object;
 
 /// The size limit of a batch. A node reads at most 64 KiB.
-const BYTES_MAX: usize = 60_000;
+pub(crate) const BYTES_MAX: usize = 60_000;
 /// The most bytes that the JSON around one operation takes, with the closing brackets of the batch.
 const FRAME_BYTES: usize = r#",{"acquire":}]}"#.len();
 
@@ -98,13 +98,7 @@ impl Batch {
             self.reply_to_each(response, answer);
             return Ok(());
         }
-        // A node that is down, silent or has no leader would have failed single calls too, so that is no reason to stop
-        // sending it batches.
-        let is_down = match &result {
-            Ok(response) => response.status == StatusCode::SERVICE_UNAVAILABLE && response.cluster.is_some(),
-            Err(error) => matches!(error, SendError::NotSent(_)) || sent.elapsed() >= time_max,
-        };
-        if !is_down {
+        if !is_down(&result, sent, time_max) {
             router.batch_failed(endpoint);
         }
         self.reply_to_all(&match result {
@@ -142,5 +136,14 @@ impl Batch {
             };
             let _dropped = sender.send(reply);
         }
+    }
+}
+
+/// Whether a batch has failed because its node is down, silent or has no leader. Single calls would have failed too, so
+/// that is no reason to stop sending it batches.
+pub(crate) fn is_down(result: &Result<Response, SendError>, sent: Instant, time_max: Duration) -> bool {
+    match result {
+        Ok(response) => response.status == StatusCode::SERVICE_UNAVAILABLE && response.cluster.is_some(),
+        Err(error) => matches!(error, SendError::NotSent(_)) || sent.elapsed() >= time_max,
     }
 }

@@ -44,11 +44,11 @@ use lockstead_api::{JobBody, JobPage, Secret};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::error::{AcquireError, CallError, ReleaseError, RenewError};
-use crate::hold::LostReason;
 use crate::not_acquired::NotAcquired;
 use crate::outcome::{Granted, Renewed};
 use crate::request::Wait;
 use crate::run_job::{JobError, JobRun, Unconfirmed};
+use crate::standing::LostReason;
 use crate::watch::WatchEvent;
 
 static RUNTIME: OnceLock<Runtime> = OnceLock::new();

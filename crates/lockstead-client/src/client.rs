@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use crate::admission::Admission;
 use crate::batch_reply::Kind;
 use crate::chores::Chores;
+use crate::clock::Moment;
 use crate::credentials::Credentials;
 use crate::directory_of;
 use crate::endpoint::{Endpoint, EndpointError};
@@ -31,6 +32,7 @@ use crate::lease::Lease;
 use crate::outcome::{ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::process::Freeing;
 use crate::protocol::Protocol;
+use crate::renewer::Renewers;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
 use crate::transport::{Plan, Transport};
@@ -85,6 +87,7 @@ pub struct Client {
 pub(crate) struct Shared {
     pub(crate) admission: Arc<Admission>,
     pub(crate) lanes: Arc<Lanes>,
+    pub(crate) renewers: Renewers,
     pub(crate) turns: Turns,
     pub(crate) chores: Chores,
     /// The longest keep that the cluster has allowed.
@@ -223,17 +226,6 @@ impl Client {
         Box::pin(renew_by(self.tries(), request))
     }
 
-    /// Prolongs a hold on which somebody counts for `time_left` more, as soon as any node answers.
-    pub(crate) async fn renew_until_answered(
-        &self,
-        request: &Renew,
-        silence: Duration,
-        time_left: Duration,
-    ) -> Result<RenewOutcome, CallError> {
-        let tries = Tries::of_a_renewal(self.transport(), silence, time_left);
-        Ok(renew_by(tries, request).await?.outcome)
-    }
-
     /// Says who holds a lock and who waits for it, and on which terms; `None` if nobody does.
     ///
     /// # Errors
@@ -317,7 +309,7 @@ impl Client {
         Tries::new(self.transport(), copies, wait, self.config.timeout)
     }
 
-    fn transport(&self) -> Transport<'_> {
+    pub(crate) fn transport(&self) -> Transport<'_> {
         Transport { exchange: &self.exchange, router: &self.router, lanes: &self.shared.lanes }
     }
 }
@@ -325,12 +317,15 @@ impl Client {
 pub(crate) async fn renew_by(mut tries: Tries<'_>, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
     let call = post::<RenewAnswer>(RENEW_PATH, &renew_body(request));
     let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Renew), ..plan(&call) }).await?;
-    let outcome = match decided.response.status {
-        StatusCode::OK => RenewOutcome::Renewed(renewed(&decided)?),
-        StatusCode::CONFLICT => not_holder(&decided, RenewOutcome::NotHolder)?,
-        _ => return Err(refused(&decided)),
-    };
-    Ok(Reply { outcome, body: decided.response.body })
+    Ok(Reply { outcome: renew_outcome(&decided)?, body: decided.response.body })
+}
+
+pub(crate) fn renew_outcome(decided: &Decided) -> Result<RenewOutcome, CallError> {
+    match decided.response.status {
+        StatusCode::OK => Ok(renewed(read(decided)?, decided.response.sent)),
+        StatusCode::CONFLICT => not_holder(decided, RenewOutcome::NotHolder),
+        _ => Err(refused(decided)),
+    }
 }
 
 fn renew_body(request: &Renew) -> RenewBody {
@@ -341,10 +336,9 @@ fn renew_body(request: &Renew) -> RenewBody {
     RenewBody { name: request.name.clone(), token, owner, ttl_ms: request.ttl.map(whole_ms), done: request.done }
 }
 
-fn renewed(decided: &Decided) -> Result<Renewed, CallError> {
-    let answer: RenewAnswer = read(decided)?;
-    let lease = Lease::new(decided.response.sent, 0, answer.expires_in_ms, answer.ttl_ms);
-    Ok(Renewed { answer, lease })
+pub(crate) fn renewed(answer: RenewAnswer, sent: Moment) -> RenewOutcome {
+    let lease = Lease::new(sent, 0, answer.expires_in_ms, answer.ttl_ms);
+    RenewOutcome::Renewed(Renewed { answer, lease })
 }
 
 fn cluster_reply(decided: &Decided) -> Result<Reply<ClusterAnswer>, CallError> {

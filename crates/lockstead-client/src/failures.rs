@@ -47,7 +47,7 @@ pub(crate) struct Failures {
 }
 
 impl Failure {
-    fn why(&self) -> &str {
+    pub(crate) fn why(&self) -> &str {
         match self {
             Self::NotSent(why)
             | Self::NoQuorum(why)

@@ -6,16 +6,20 @@ use std::time::{Duration, SystemTime};
 use lockstead_api::JobResult;
 #[cfg(unix)]
 use lockstead_flock::FileLock;
-use tokio::sync::{oneshot, watch};
+#[cfg(unix)]
+use tokio::sync::oneshot;
+#[cfg(unix)]
 use tokio::task::JoinHandle;
 
 use crate::error::{CallError, ReleaseError};
-use crate::hold::{End, Hold, LostReason, until_over};
+use crate::hold::{End, Hold};
 use crate::lease::Lease;
 use crate::outcome::Granted;
 use crate::process::{GuardRequest, RegisteredGuard, Registration, Repeatable};
+use crate::renewer::Renewing;
 use crate::request::Acquire;
 use crate::run_job::Unconfirmed;
+use crate::standing::{LostReason, Standing};
 use crate::terms::AcquireTerms;
 
 /// A lock that is held, and renewed until it is released or dropped.
@@ -32,16 +36,20 @@ use crate::terms::AcquireTerms;
 #[derive(Debug)]
 pub struct Guard {
     fence: u64,
-    /// It comes before `end`, so that a guard that is dropped no longer counts when its lock is released.
+    /// It comes before `keeper`, so that a guard that is dropped no longer counts when its lock is released.
     registration: Registration,
     period: Option<SystemTime>,
     /// Why the lock can't be kept after its work, if it is not exclusive or has a schedule.
     keep_refusal: Option<Box<CallError>>,
-    lease: watch::Receiver<Lease>,
-    /// If this is dropped, the lock is released.
-    end: oneshot::Sender<End>,
-    /// Renews the lock, then releases or keeps it.
-    keeper: JoinHandle<Result<(), ReleaseError>>,
+    keeper: Keeper,
+}
+
+/// Holds the lock of a guard. If this is dropped, the lock is released.
+#[derive(Debug)]
+enum Keeper {
+    Cluster(Renewing),
+    #[cfg(unix)]
+    File(oneshot::Sender<End>, JoinHandle<Result<(), ReleaseError>>),
 }
 
 impl Guard {
@@ -52,26 +60,24 @@ impl Guard {
         (request, terms): (&Acquire, &AcquireTerms),
         period: Option<SystemTime>,
     ) -> Self {
-        let (end, given_up) = oneshot::channel();
-        let hold = Hold::new(acquire.client.clone(), request, granted, period);
         let shared = acquire.repeatable.as_ref().map(Repeatable::begin_use);
-        let (lease, loss) = (hold.lease.subscribe(), Arc::clone(&hold.loss));
-        let registration =
-            RegisteredGuard { acquire, token: Some(granted.answer.token.into()), lease: hold.lease.clone(), loss }
-                .register();
-        let keeper = tokio::spawn(hold.renew_until(given_up, shared));
+        let standing = Standing::new(granted.lease, Arc::clone(&acquire.client.router));
+        let token = shared.is_some().then(|| granted.answer.token.into());
+        let registration = RegisteredGuard { acquire, token, standing }.register();
+        let hold = Hold::new(Arc::clone(&registration.guard), request, granted, period);
+        let keeper = Keeper::Cluster(Renewing::begin(hold, shared));
         let keep_refusal = terms.check_keep().err().map(Box::new);
-        Self { fence: granted.answer.fence.0, registration, period, keep_refusal, lease, end, keeper }
+        Self { fence: granted.answer.fence.0, registration, period, keep_refusal, keeper }
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
     #[cfg(unix)]
     pub(crate) fn of_file(acquire: GuardRequest, lock: FileLock) -> Self {
         let fence = lock.fence();
-        let (never_lost, lease) = watch::channel(Lease::endless());
-        let registration = RegisteredGuard { acquire, token: None, lease: never_lost, loss: Arc::default() }.register();
+        let standing = Standing::new(Lease::endless(), Arc::clone(&acquire.client.router));
+        let registration = RegisteredGuard { acquire, token: None, standing }.register();
         let (end, given_up) = oneshot::channel();
-        let keeper = tokio::spawn(async move {
+        let task = tokio::spawn(async move {
             let end = given_up.await;
             let released = lock.release().map_err(|error| ReleaseError::from(CallError::File(error.to_string())));
             match end {
@@ -81,7 +87,7 @@ impl Guard {
                 Ok(End::Release(_)) | Err(_) => released,
             }
         });
-        Self { fence, registration, period: None, keep_refusal: None, lease, end, keeper }
+        Self { fence, registration, period: None, keep_refusal: None, keeper: Keeper::File(end, task) }
     }
 
     /// The number to send with every write to what the lock protects. It rises with each grant, and stays through
@@ -112,25 +118,30 @@ impl Guard {
     /// Whether the lock is surely still held at this moment. Once it is not, it never is again.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        !self.lease().valid_for().is_zero()
+        !self.standing().valid_for().is_zero()
     }
 
     /// Why the lock is lost; `None` while it is held.
     #[must_use]
     pub fn lost_reason(&self) -> Option<LostReason> {
-        (!self.is_held()).then(|| self.registration.guard.loss.reason().clone())
+        (!self.is_held()).then(|| self.standing().reason().clone())
     }
 
     /// How long to count on the lock if no further renewal succeeds.
     #[must_use]
     pub fn lease(&self) -> Lease {
-        *self.lease.borrow()
+        self.standing().lease()
     }
 
     /// Waits until the lock must no longer be counted on: no node has answered for too long, or the cluster says that it
     /// is over. Stop what the lock protects. It may be called any number of times, and dropped.
     pub async fn lost(&self) {
-        until_over(&mut self.lease.clone()).await;
+        let resumed = match &self.keeper {
+            Keeper::Cluster(renewing) => renewing.resumed(),
+            #[cfg(unix)]
+            Keeper::File(..) => None,
+        };
+        self.standing().until_over(resumed).await;
     }
 
     /// Releases the lock. It goes on if this is dropped. For a scheduled job, it records neither a success nor a failure,
@@ -200,9 +211,20 @@ impl Guard {
 
     /// Begins at once. The future only brings the outcome.
     fn end(self, end: End) -> impl Future<Output = Result<(), ReleaseError>> {
-        let Self { registration, end: sender, keeper, .. } = self;
+        let Self { registration, keeper, .. } = self;
         drop(registration);
-        let _ended_with_the_runtime = sender.send(end);
-        async { keeper.await.unwrap_or_else(|_| Err(CallError::shut_down().into())) }
+        let task = match keeper {
+            Keeper::Cluster(mut renewing) => renewing.end(end),
+            #[cfg(unix)]
+            Keeper::File(sender, task) => {
+                let _ended_with_the_runtime = sender.send(end);
+                task
+            }
+        };
+        async { task.await.unwrap_or_else(|_| Err(CallError::shut_down().into())) }
+    }
+
+    fn standing(&self) -> &Standing {
+        &self.registration.guard.standing
     }
 }

@@ -53,13 +53,8 @@ impl Lease {
 
     /// Waits until the hold surely lasts for no longer than `wanted` any more.
     pub async fn until_left(&self, wanted: Duration) {
-        self.until_left_looking_every(wanted, SLEEP_MAX).await;
-    }
-
-    /// As [`Lease::until_left`], and at most `interval` late after a suspend.
-    pub(crate) async fn until_left_looking_every(&self, wanted: Duration, interval: Duration) {
         while let Some(pause) = self.valid_for().checked_sub(wanted).filter(|pause| !pause.is_zero()) {
-            sleep(pause.min(interval)).await;
+            sleep(pause.min(SLEEP_MAX)).await;
         }
     }
 

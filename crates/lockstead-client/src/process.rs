@@ -8,8 +8,9 @@
 //! 3. A release by the bare token is never put off. Every guard of that token is lost, also one whose grant crosses it.
 //! 4. A guard whose lease is over starts no release: another program with its request id may have the token by then.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
@@ -18,14 +19,14 @@ use std::time::Duration;
 
 use lockstead_api::Secret;
 use lockstead_core::Share;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::task;
 
 use crate::client::Client;
 use crate::clock::Moment;
-use crate::hold::{Loss, LostReason};
 use crate::lease::Lease;
 use crate::request::Acquire;
+use crate::standing::{LostReason, Standing};
 use crate::terms::AcquireTerms;
 
 static REGISTRY: LazyLock<Mutex<Registry>> = LazyLock::new(Mutex::default);
@@ -34,8 +35,10 @@ static CALL_ENDED: Notify = Notify::const_new();
 
 #[derive(Default)]
 struct Registry {
-    /// The guards under each of their names, by their numbers.
-    guards: HashMap<String, HashMap<u64, Arc<RegisteredGuard>>>,
+    /// The guards under the hash of each of their names, and their numbers. A tree stays small, and never stops all
+    /// callers to grow.
+    guards: BTreeMap<(u64, u64), Arc<RegisteredGuard>>,
+    hasher: RandomState,
     /// Only for request ids that are in use.
     calls: HashMap<Repeatable, Calls>,
     /// The bare tokens whose releases are in flight, each with the number of these.
@@ -82,10 +85,9 @@ pub(crate) struct GuardRequest {
 #[derive(Debug)]
 pub(crate) struct RegisteredGuard {
     pub(crate) acquire: GuardRequest,
-    /// `None` for a lock in a file.
+    /// `None` unless the caller has chosen the request id: only then can others have the token.
     pub(crate) token: Option<Secret>,
-    pub(crate) lease: watch::Sender<Lease>,
-    pub(crate) loss: Arc<Loss>,
+    pub(crate) standing: Standing,
 }
 
 /// Keeps a guard in the registry until it is dropped.
@@ -148,8 +150,11 @@ pub(crate) fn is_in_its_own_way(request: &GuardRequest, name: &str) -> bool {
 
 impl Registry {
     fn holding(&self, name: &str) -> impl Iterator<Item = &RegisteredGuard> {
-        let guards = self.guards.get(name).into_iter().flat_map(HashMap::values);
-        guards.map(AsRef::as_ref).filter(|guard| !guard.lease.borrow().valid_for().is_zero())
+        let hash = self.hasher.hash_one(name);
+        let guards = self.guards.range((hash, 0)..=(hash, u64::MAX)).map(|(_, guard)| &**guard);
+        guards.filter(move |guard| {
+            guard.acquire.names.iter().any(|own| own == name) && !guard.standing.valid_for().is_zero()
+        })
     }
 
     fn count(&mut self, request: &Repeatable, count: fn(&mut Calls) -> &mut usize) -> Counted {
@@ -275,7 +280,7 @@ impl<'a> Freeing<'a> {
         // Only a request id lets the caller learn the token of a guard.
         let known = registry.holding(name).filter(|guard| guard.acquire.repeatable.is_some());
         for guard in known.filter(|guard| guard.token.as_ref() == Some(&token)) {
-            guard.loss.end(LostReason::NotHolder, &guard.lease);
+            guard.standing.end(LostReason::NotHolder);
         }
         *registry.freeing.entry(token.as_str().to_owned()).or_default() += 1;
         Self { name, token }
@@ -309,10 +314,11 @@ impl RegisteredGuard {
         if let Some((request, token)) = guard.acquire.repeatable.as_ref().zip(guard.token.as_ref())
             && registry.is_freed(request, token)
         {
-            guard.loss.end(LostReason::NotHolder, &guard.lease);
+            guard.standing.end(LostReason::NotHolder);
         }
         for name in &guard.acquire.names {
-            registry.guards.entry(name.clone()).or_default().insert(number, Arc::clone(&guard));
+            let hash = registry.hasher.hash_one(name);
+            registry.guards.insert((hash, number), Arc::clone(&guard));
         }
         Registration { number, guard }
     }
@@ -322,12 +328,8 @@ impl Drop for Registration {
     fn drop(&mut self) {
         let mut registry = registry();
         for name in &self.guard.acquire.names {
-            if let Some(guards) = registry.guards.get_mut(name) {
-                guards.remove(&self.number);
-                if guards.is_empty() {
-                    registry.guards.remove(name);
-                }
-            }
+            let hash = registry.hasher.hash_one(name);
+            registry.guards.remove(&(hash, self.number));
         }
     }
 }

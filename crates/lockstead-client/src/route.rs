@@ -53,6 +53,8 @@ struct State {
     last_failure: Option<String>,
     warned_at: Option<Instant>,
     poll_refused_at: Option<Instant>,
+    /// How long the latest answer to a batch of the guards' renewals took.
+    renewal_batch_time: Duration,
 }
 
 /// A leader's address that is none of the given endpoints.
@@ -70,8 +72,16 @@ struct Health {
     batch_answered_at: Option<Instant>,
     /// A batch of acquires and releases has been silent, and none was answered since it was sent.
     has_silent_batches: bool,
-    renewal_batch_lost_at: Option<Instant>,
+    /// When a batch of any kind last failed, or one of renewals was lost, unless one of renewals was answered since.
+    renewal_batches_paused_at: Option<Instant>,
     round_trip: Duration,
+}
+
+impl Health {
+    fn pause_batches(&mut self) {
+        let now = Some(Instant::now());
+        (self.batch_failed_at, self.renewal_batches_paused_at, self.has_silent_batches) = (now, now, false);
+    }
 }
 
 impl State {
@@ -171,14 +181,22 @@ impl Router {
 
     /// Takes in that a batch has failed as a whole.
     pub(crate) fn batch_failed(&self, endpoint: &Endpoint) {
-        self.note(endpoint, |health| {
-            (health.batch_failed_at, health.has_silent_batches) = (Some(Instant::now()), false);
-        });
+        self.note(endpoint, Health::pause_batches);
     }
 
     /// Records that a batch of renewals was closed without a response.
     pub(crate) fn renewal_batch_lost(&self, endpoint: &Endpoint) {
-        self.note(endpoint, |health| health.renewal_batch_lost_at = Some(Instant::now()));
+        self.note(endpoint, |health| health.renewal_batches_paused_at = Some(Instant::now()));
+    }
+
+    /// Records that a batch of the guards' renewals was answered after this `time`.
+    pub(crate) fn renewal_batch_answered(&self, endpoint: &Endpoint, time: Duration) {
+        self.note(endpoint, |health| health.renewal_batches_paused_at = None);
+        self.state().renewal_batch_time = time;
+    }
+
+    pub(crate) fn renewal_batch_time(&self) -> Duration {
+        self.state().renewal_batch_time
     }
 
     pub(crate) fn batch_answered(&self, endpoint: &Endpoint) {
@@ -196,7 +214,7 @@ impl Router {
     pub(crate) fn scout_answered(&self, endpoint: &Endpoint, at: Instant) {
         self.note(endpoint, |health| {
             if health.has_silent_batches && health.batch_answered_at < Some(at) {
-                (health.batch_failed_at, health.has_silent_batches) = (Some(Instant::now()), false);
+                health.pause_batches();
             }
         });
     }
@@ -210,8 +228,12 @@ impl Router {
     }
 
     pub(crate) fn takes_renewal_batches(&self, endpoint: &Endpoint) -> bool {
-        let health = self.state().health(endpoint);
-        health.batch_failed_at.max(health.renewal_batch_lost_at).is_none_or(|at| at.elapsed() >= WITHOUT_BATCHES)
+        self.renewal_batches_paused_at(endpoint).is_none()
+    }
+
+    /// When the pause began, if a node gets no batches of renewals at present.
+    pub(crate) fn renewal_batches_paused_at(&self, endpoint: &Endpoint) -> Option<Instant> {
+        self.state().health(endpoint).renewal_batches_paused_at.filter(|at| at.elapsed() < WITHOUT_BATCHES)
     }
 
     /// Records that the cluster has refused an acquire with `continued`.

@@ -173,7 +173,7 @@ impl Transport<'_> {
         if self.router.cluster().is_some() { CLOSED.to_owned() } else { SendError::Closed.to_string() }
     }
 
-    fn learn_cluster(self, response: &Response) -> Result<(), Failure> {
+    pub(crate) fn learn_cluster(self, response: &Response) -> Result<(), Failure> {
         let Some(found) = &response.cluster else { return Ok(()) };
         let expected = self.router.learn_cluster(found);
         if expected == &**found {

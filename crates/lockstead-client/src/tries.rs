@@ -34,7 +34,7 @@ use crate::transport::{Plan, Transport};
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
 /// How many repeats of a call, and of a renewal, wait for their answers at once.
 const REPEATS_MAX: usize = 2;
-const RENEWAL_REPEATS_MAX: u8 = 4;
+pub(crate) const RENEWAL_REPEATS_MAX: u8 = 4;
 
 /// How many copies of a request may be on their way at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ pub(crate) struct Tries<'a> {
     pace: Pace,
     /// How many waits were closed without an answer.
     abandoned: u32,
-    has_asked: bool,
+    may_batch_renewal: bool,
     backoff: Backoff,
     /// The overloaded nodes, and until when each is left alone.
     left_alone: Vec<(Endpoint, Instant)>,
@@ -152,7 +152,7 @@ impl<'a> Tries<'a> {
             timeout,
             pace,
             abandoned: 0,
-            has_asked: false,
+            may_batch_renewal: true,
             backoff: Backoff::new(),
             left_alone: Vec::new(),
             failures: Failures::default(),
@@ -180,6 +180,12 @@ impl<'a> Tries<'a> {
     pub(crate) fn with_silence(mut self, silence: Duration) -> Self {
         self.pace.silence = self.pace.silence.min(silence);
         self.pace.repeat_after = self.pace.silence;
+        self
+    }
+
+    /// The same tries of a renewal, but none goes in a batch.
+    pub(crate) fn without_batches(mut self) -> Self {
+        self.may_batch_renewal = false;
         self
     }
 
@@ -360,7 +366,7 @@ impl<'a> Tries<'a> {
 
     fn request(&mut self, endpoint: Endpoint, connection: Connection, stage: Stage, mut plan: Plan) {
         // Only the first try of a renewal may go in a batch, so whatever goes wrong with batches costs it one try at most.
-        if std::mem::replace(&mut self.has_asked, true) {
+        if !std::mem::replace(&mut self.may_batch_renewal, false) {
             plan.kind.take_if(|kind| kind.is_renewal());
         }
         // A wait that has run out while its tries failed goes on as a request without one.

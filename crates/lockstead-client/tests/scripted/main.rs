@@ -5,6 +5,7 @@ mod fake;
 mod guard;
 mod overload;
 mod proxies;
+mod renewals;
 #[path = "../../../../tests/harness/rerun.rs"]
 mod rerun;
 mod silent;
