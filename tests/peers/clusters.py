@@ -6,7 +6,7 @@ import os
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,6 +18,7 @@ HOST = "127.0.0.1"
 CLIENT, PEER, ELECTION, RELAYED = 25000, 25010, 25020, 100
 ECHO = 25030
 START_SECONDS_MAX = 60
+RENEWALS = 'lockstead_http_requests_total{route="/v1/locks/renew",code="200"}'
 ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
 # The user's variables must not change a node's settings, or send a client to another cluster.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("LOCKSTEAD_", "ETCD_"))}
@@ -147,7 +148,7 @@ def leader(kind: Kind) -> str | None:
 @contextmanager
 def process(command: list[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
     with (
-        log.open("wb") as output,
+        log.open("ab") as output,
         subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT) as child,
     ):
         try:
@@ -184,27 +185,56 @@ def check_ports() -> None:
             raise RunError(f"port {port} is not free: {error.strerror}") from None
 
 
+def metrics(number: int) -> dict[str, float]:
+    """Returns the series of a Lockstead node, by their names with labels."""
+    try:
+        lines = get(CLIENT + number, "/metrics").decode().splitlines()
+    except (OSError, http.client.HTTPException) as error:
+        raise RunError(f"node {number} gives no metrics: {error}") from None
+    return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in lines if not line.startswith("#"))}
+
+
+def cpu_seconds(of_nodes: Iterable[dict[str, float]]) -> float:
+    return sum(series["process_cpu_seconds_total"] for series in of_nodes)
+
+
+def renewals(of_nodes: Iterable[dict[str, float]]) -> float:
+    """Returns how many renewals have succeeded, alone or in batches, by the metrics of the nodes."""
+    return sum(series.get(RENEWALS, 0) for series in of_nodes)
+
+
+class Running(NamedTuple):
+    leader: str  # its address at the start
+    children: dict[int, subprocess.Popen[bytes]]  # by the number of the node
+    start: Callable[[int], None]  # starts a node again that has exited
+
+
 @contextmanager
-def cluster(kind: Kind, program: str, round_trip_ms: int, work: Path) -> Iterator[str]:
-    """Runs a new cluster, and yields its leader's address. A RunError gets the ends of the nodes' logs."""
+def cluster(kind: Kind, program: str, round_trip_ms: int, work: Path) -> Iterator[Running]:
+    """Runs a new cluster. A RunError gets the ends of the nodes' logs."""
     check_ports()
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory(dir=work)))
-        nodes, children = [Node(program, number, folder / str(number), round_trip_ms) for number in kind.nodes], []
-        for node in nodes:
+        nodes = {number: Node(program, number, folder / str(number), round_trip_ms) for number in kind.nodes}
+        children = {}
+
+        def start(number: int) -> None:
+            children[number] = stack.enter_context(process(kind.command(nodes[number]), nodes[number].folder / "log"))
+
+        for node in nodes.values():
             node.folder.mkdir()
-            children.append(stack.enter_context(process(kind.command(node), node.folder / "log")))
+            start(node.number)
         try:
             give_up = time.monotonic() + START_SECONDS_MAX
             while not (address := leader(kind)):
-                if any(child.poll() is not None for child in children):
+                if any(child.poll() is not None for child in children.values()):
                     raise RunError("a node has exited")
                 if time.monotonic() > give_up:
                     raise RunError(f"the cluster was not ready after {START_SECONDS_MAX} s")
                 time.sleep(0.1)
-            yield address
+            yield Running(address, children, start)
         except RunError as error:
-            for node in nodes:
+            for node in nodes.values():
                 for line in (node.folder / "log").read_text(errors="replace").splitlines()[-5:]:
                     error.add_note(f"  node {node.number}: {line}")
             raise

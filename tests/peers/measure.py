@@ -1,9 +1,11 @@
 """One system's turn: a new cluster, its warm-up, and each measurement with its checks."""
 
+import argparse
 import json
 import math
 import subprocess
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,6 +17,13 @@ from plan import Figures, Load, Pace, Result
 JAVA_WARM_UP_SECONDS = 8  # Java gets faster under load, so it needs many callers, on a slow link above all.
 RENEWAL_SECONDS_MAX = 0.5
 OVERTIME_SECONDS_MAX = 60
+SAMPLE_SECONDS = 0.1
+
+
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
+    return int(text)
 
 
 def output(*command: str | Path, seconds_max: int | None = None) -> str:
@@ -28,6 +37,11 @@ def output(*command: str | Path, seconds_max: int | None = None) -> str:
     except subprocess.CalledProcessError as error:
         raise RunError(f"{name} failed with exit code {error.returncode}: {error.stderr.strip()[-2000:]}") from None
     return done.stdout
+
+
+def check_disk(work: Path) -> None:
+    if output("stat", "--file-system", "--format=%T", work).strip() in ("tmpfs", "ramfs"):
+        raise RunError(f"{work.parent} is in memory, where a sync costs nothing. Set TMPDIR to a directory on a disk")
 
 
 class Turn(NamedTuple):
@@ -45,8 +59,8 @@ class Turn(NamedTuple):
         """Measures all loads. A peer gets only its best form, once the earlier results show which that is."""
         kind, doing = clusters.KINDS[self.kind], "starting"
         try:
-            with clusters.cluster(kind, self.program, self.round_trip_ms, self.work) as leader:
-                doing = "warming up"
+            with clusters.cluster(kind, self.program, self.round_trip_ms, self.work) as running:
+                leader, doing = running.leader, "warming up"
                 callers, seconds = (1024, JAVA_WARM_UP_SECONDS) if self.system == "zookeeper" else (64, 1)
                 self.call(leader, "shared", Load("acquire", callers), seconds)
                 for load in plan.LOADS:
@@ -87,7 +101,26 @@ class Turn(NamedTuple):
         for callers_max in (1024, plan.SATURATING):
             rate = self.call(leader, "shared", Load("renew", callers), 1)["per_second"]
             callers = min(callers_max, math.ceil(rate * RENEWAL_SECONDS_MAX))
-        return self.call(leader, "shared", Load("renew", callers), seconds) | {"callers": callers}
+        return self.renew_and_cost(leader, callers, seconds) | {"callers": callers}
+
+    def renew_and_cost(self, leader: str, callers: int, seconds: int) -> Figures:
+        """Adds the nodes' CPU time per renewal. It counts from the first renewal on, when all locks are taken."""
+
+        def sample() -> tuple[float, float]:
+            of_nodes = [clusters.metrics(number) for number in clusters.NODES]
+            return clusters.cpu_seconds(of_nodes), clusters.renewals(of_nodes)
+
+        first = earlier = sample()
+        with ThreadPoolExecutor(1) as pool:
+            calling = pool.submit(self.call, leader, "shared", Load("renew", callers), seconds)
+            # The callers before may have left some renewals under way, but at most one each.
+            while first[1] <= earlier[1] + plan.SATURATING and not wait([calling], SAMPLE_SECONDS).done:
+                first = sample()
+            figures = calling.result()
+        last = sample()
+        if last[1] <= first[1]:
+            raise RunError("the nodes' metrics show too few renewals")
+        return figures | {"nodes_cpu_us": 1e6 * (last[0] - first[0]) / (last[1] - first[1])}
 
     def call(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
         options = [f"--callers={load.callers}", f"--seconds={seconds}", f"--arrivals={self.pace.arrivals_per_second}"]

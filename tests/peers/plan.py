@@ -36,7 +36,9 @@ RENEWALS, RENEWALS_SATURATED, LATENCY = Load("renew", 64), Load("renew", SATURAT
 # The saturating load is last, because it leaves thousands of locks behind.
 LOADS = [*CYCLES, LATENCY, RENEWALS, RENEWALS_SATURATED]
 
-Figures = dict[str, float]  # per_second, or p50_ms and p99_ms; also callers, if it may be fewer than the load says
+# per_second, or p50_ms and p99_ms. Lockstead's saturated renewals also have nodes_cpu_us, and callers, which may be
+# fewer than the load says.
+Figures = dict[str, float]
 
 
 class Result(NamedTuple):

@@ -13,8 +13,6 @@ import chart
 import plan
 from plan import Load, Result
 
-RENEWAL_PERIOD_SECONDS = 7.5  # Clients renew after a quarter of the TTL, which is 30 s by default.
-
 
 class Row(NamedTuple):
     title: str
@@ -106,18 +104,16 @@ def tables(round_trip_ms: int, rows: dict[Row, Cells]) -> Iterable[str]:
         yield table("times the best replicated peer", titles, ratios)
 
 
-def locks_kept_alive(by_round_trip: dict[int, dict[Row, Cells]]) -> Iterable[str]:
-    """Yields how many locks the highest rate of renewals by a Go client is enough for."""
+def renewal_costs(results: list[Result], round_trips: list[int]) -> Iterable[str]:
+    """Yields the CPU time that a renewal costs Lockstead's three nodes together, when they are saturated."""
     shown = {}
     for row in LOCKSTEAD:
-        rates = [
-            max((rate for column, rate in rows.get(row, {}).items() if column.load.workload == "renew"), default=0)
-            for rows in by_round_trip.values()
-        ]
-        if row.forms == ("shared",) and any(rates):
-            shown[row.title] = [number(rate * RENEWAL_PERIOD_SECONDS) if rate else "-" for rate in rates]
+        own = [r for r in results if r.system == row.system and r.form in row.forms and "nodes_cpu_us" in r.figures]
+        costs = [plan.best(result for result in own if result.round_trip_ms == ms) for ms in round_trips]
+        if own:
+            shown[row.title] = [number(cost[1]["nodes_cpu_us"]) if cost else "-" for cost in costs]
     if shown:
-        yield table("locks kept alive at a TTL of 30 s, by round trip", (f"{ms} ms" for ms in by_round_trip), shown)
+        yield table("µs of the nodes' CPU time per renewal, by round trip", (f"{ms} ms" for ms in round_trips), shown)
 
 
 def publish(results: list[Result], chart_path: Path | None) -> None:
@@ -126,7 +122,7 @@ def publish(results: list[Result], chart_path: Path | None) -> None:
         sys.exit("peers: nothing was measured")
     by_round_trip = {ms: medians(results, ms) for ms in sorted({result.round_trip_ms for result in results})}
     figures = [text for ms, rows in by_round_trip.items() for text in tables(ms, rows)]
-    print("Rates are per second.", *figures, *locks_kept_alive(by_round_trip), sep="\n\n")
+    print("Rates are per second.", *figures, *renewal_costs(results, [*by_round_trip]), sep="\n\n")
     if chart_path:
         bars = [
             chart.Row(row.title, row.colour, [(cells[c], number(cells[c])) if c in cells else None for c in RATES])

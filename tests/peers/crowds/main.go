@@ -18,12 +18,13 @@ import (
 const (
 	patience   = 5 * time.Second       // of each caller in a surge
 	normalTime = 50 * time.Millisecond // An acquire and its release take no longer once a surge is over.
-	ttl        = 10 * time.Second
+	takers     = 1024                  // goroutines that take guards
 )
 
 var (
-	count   = flag.Int("count", 1, "surge: callers per second; hold: locks; hand-over: contenders")
+	count   = flag.Int("count", 1, "surge: callers per second; hold, guards: locks; hand-over: contenders")
 	seconds = flag.Int("seconds", 12, "how long to measure")
+	ttl     = flag.Duration("ttl", 10*time.Second, "of each lock; 0 is Lockstead's default")
 	wait    = flag.Duration("wait", 0, "surge: how long Lockstead's callers may wait for a lock")
 )
 
@@ -31,9 +32,11 @@ func main() {
 	log.SetFlags(0)
 	flag.Parse()
 	system := systems[flag.Arg(0)]
-	workload := map[string]func(func() locker) map[string]float64{"surge": surge, "hold": hold, "hand-over": handOver}[flag.Arg(1)]
+	workload := map[string]func(func() locker) map[string]float64{
+		"surge": surge, "hold": hold, "guards": guards, "hand-over": handOver,
+	}[flag.Arg(1)]
 	if system == nil || workload == nil || flag.NArg() != 3 || min(*count, *seconds) < 1 {
-		log.Fatal("usage: crowds [options] etcd|zookeeper|lockstead surge|hold|hand-over ADDRESSES")
+		log.Fatal("usage: crowds [options] etcd|zookeeper|lockstead surge|hold|guards|hand-over ADDRESSES")
 	}
 	check(json.NewEncoder(os.Stdout).Encode(workload(func() locker { return system(flag.Arg(2)) })))
 }
@@ -81,11 +84,31 @@ func surge(connect func() locker) map[string]float64 {
 
 // hold keeps locks alive until it is told to stop, and counts those that it has lost.
 func hold(connect func() locker) map[string]float64 {
-	lock, holds, lost := connect(), []held(nil), 0.0
+	lock, holds := connect(), []held(nil)
 	for number := range *count {
 		holds = append(holds, must(lock(context.Background(), fmt.Sprint("bystander-", number), 0)))
 	}
+	return keep(holds)
+}
+
+// guards is hold for very many locks, with random names.
+func guards(connect func() locker) map[string]float64 {
+	lock, holds := connect(), make([]held, *count)
+	var taking sync.WaitGroup
+	for first := range takers {
+		taking.Go(func() {
+			for i := first; i < len(holds); i += takers {
+				holds[i] = must(lock(context.Background(), rand.Text(), 0))
+			}
+		})
+	}
+	taking.Wait()
+	return keep(holds)
+}
+
+func keep(holds []held) map[string]float64 {
 	readyUntilTold()
+	lost := 0.0
 	for _, one := range holds {
 		if !one.isHeld() {
 			lost++

@@ -33,7 +33,7 @@ func newEtcd(addresses string) locker {
 }
 
 func newZooKeeper(addresses string) locker {
-	conn, _, err := zk.Connect(strings.Split(addresses, ","), ttl, zk.WithLogInfo(false))
+	conn, _, err := zk.Connect(strings.Split(addresses, ","), *ttl, zk.WithLogInfo(false))
 	check(err)
 	return func(_ context.Context, name string, _ time.Duration) (held, error) {
 		mutex := zk.NewLock(conn, "/"+name, zk.WorldACL(zk.PermAll))
@@ -44,7 +44,7 @@ func newZooKeeper(addresses string) locker {
 func newLockstead(addresses string) locker {
 	client := must(lockstead.New(addresses))
 	return func(ctx context.Context, name string, wait time.Duration) (held, error) {
-		lock, err := client.Lock(ctx, name, lockstead.Options{TTL: ttl, Wait: wait})
+		lock, err := client.Lock(ctx, name, lockstead.Options{TTL: *ttl, Wait: wait})
 		return held{lock.Release, lock.Held}, err
 	}
 }
