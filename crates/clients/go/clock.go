@@ -2,6 +2,7 @@ package lockstead
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,4 +28,31 @@ func (c *sleepClock) read(both func() (monotonic, wall time.Duration)) time.Dura
 	}
 	c.lead = lead
 	return monotonic + c.slept
+}
+
+// readingAgeMax is by how much a cachedClock may be behind. The margin of a deadline is at least a hundred times as long.
+const readingAgeMax = 100 * time.Microsecond
+
+// cachedClock saves most readings of a clock that takes a system call. They would be a quarter of a busy client's CPU time.
+type cachedClock struct {
+	last atomic.Pointer[reading]
+}
+
+type reading struct {
+	before time.Time
+	value  time.Duration
+}
+
+// read takes the present time, which is cheap to read. Its monotonic clock misses a suspend, and its wall clock can be set
+// back, so both have to show that the last reading is fresh.
+func (c *cachedClock) read(at time.Time, exact func() time.Duration) time.Duration {
+	if last := c.last.Load(); last != nil {
+		monotonic, wall := at.Sub(last.before), time.Duration(at.UnixNano()-last.before.UnixNano())
+		if max(monotonic.Abs(), wall.Abs()) < readingAgeMax {
+			return last.value
+		}
+	}
+	value := exact()
+	c.last.Store(&reading{at, value})
+	return value
 }

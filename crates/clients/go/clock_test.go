@@ -22,3 +22,23 @@ func TestClockCountsSleepAndNeverGoesBack(t *testing.T) {
 		}
 	}
 }
+
+func TestCachedClockIsReadAgainOnceItMayBeBehind(t *testing.T) {
+	var clock cachedClock
+	began := time.Now()
+	for _, step := range []struct {
+		what        string
+		at          time.Time
+		exact, want time.Duration
+	}{
+		{"at first", began, 1, 1},
+		{"a moment later", began.Add(readingAgeMax - 1), 2, 1},
+		{"after too long", began.Add(readingAgeMax), 3, 3},
+		{"the wall clock has jumped, as in a suspend", began.Round(0).Add(time.Hour), 4, 4},
+		{"it was set back", began.Round(0), 5, 5},
+	} {
+		if got := clock.read(step.at, func() time.Duration { return step.exact }); got != step.want {
+			t.Errorf("%s: %v instead of %v", step.what, got, step.want)
+		}
+	}
+}
