@@ -52,18 +52,22 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		// A free lock then needs no connection of its own, and its acquire keeps its place until the answer.
 		t.triesFirst = ticket.isBusy
 		won, err := t.run(ctx)
-		left := &leftovers{tries: t, body: body}
+		var late *try
 		if err == nil {
 			granted := won.answer.(grant)
 			if granted.Warnings != nil {
 				c.passOnWarnings(body.Name, *granted.Warnings)
 			}
 			if deadline := granted.deadline(won.sent); now() < deadline {
-				left.kept = granted.Fence
+				if t.isClean() {
+					t.closeAll()
+					return granted, deadline, nil
+				}
+				left := &leftovers{tries: t, body: body, kept: granted.Fence}
 				left.cleanUp(min(c.nodes.cleanUpTime(), (deadline-now())/8)) // Nobody renews the lock meanwhile.
 				return granted, deadline, nil
 			}
-			left.late = won // The cluster may count this grant for longer than we may.
+			late = won // The cluster may count this grant for longer than we may.
 		}
 		if held := new(Error); errors.As(err, &held) && held.Kind == ErrHeld {
 			held.describeHeld(body.Name)
@@ -76,7 +80,7 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		if body.AnyOf != nil {
 			describePool(err)
 		}
-		left.searches = err != nil && !errors.Is(err, ErrUnavailable)
+		left := &leftovers{tries: t, body: body, late: late, searches: err != nil && !errors.Is(err, ErrUnavailable)}
 		left.cleanUp(c.nodes.cleanUpTime())
 		if err == nil {
 			if now() < b.end() {

@@ -1,11 +1,12 @@
 package lockstead
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"net/http"
 	"path"
-	"slices"
+	"sync"
 	"time"
 )
 
@@ -17,21 +18,22 @@ const (
 	batchPause = 10 * time.Second
 )
 
-// batch is several exchanges with one node that travel in one request.
+// batch is several operations for one node that travel in one request.
 type batch struct {
-	node       *node
-	key        string
-	members    []member
-	operations []byte        // in JSON, one for each member, with commas between them
-	heardFor   time.Duration // how long it stays open even if no member needs it, to learn whether the node answers batches
-	hasFailed  bool          // as a whole; set by sendBatch
+	node    *node
+	key     string
+	size    int
+	tries   []*try        // one for each operation, if they come from a lane
+	buffers *batchBuffers // from the first operation until free
 }
 
-// member is an exchange in a batch. Its context ends when nobody needs its answer any more.
-type member struct {
-	*exchange
-	ctx context.Context
+// batchBuffers are used again and again, because they would otherwise be most of the garbage of a renewal.
+type batchBuffers struct {
+	request  []byte // without its end
+	response bytes.Buffer
 }
+
+var freeBuffers = sync.Pool{New: func() any { return new(batchBuffers) }}
 
 // batchAnswers is the answer to a batch.
 type batchAnswers struct {
@@ -45,82 +47,47 @@ type batchAnswer struct {
 
 func (batchAnswers) isWhole() bool { return true }
 
-// takesRenewalBatches is false for a while after a batch has failed here, and while one of renewals is overdue.
-func (n *node) takesRenewalBatches() bool {
-	h := n.history()
-	return h.slowRenewalBatches <= 0 && !isWithin(max(h.batchFailedAt, h.renewalBatchLostAt), batchPause)
-}
-
-// add adds a member if there is room. There always is for the first one.
-func (b *batch) add(m member) bool {
-	if len(b.members) == batchOperationsMax {
+// add adds an operation if there is room. There always is for the first one.
+func (b *batch) add(route string, body payload) bool {
+	if b.size == batchOperationsMax {
 		return false
 	}
-	text := b.operations
-	if cap(text)-len(text) < usualBodyBytes { // Doubling copies less than the small steps of append.
-		text = slices.Grow(text, len(text)+4*usualBodyBytes)
+	var text []byte
+	if b.size == 0 {
+		b.buffers = freeBuffers.Get().(*batchBuffers)
+		text = append(b.buffers.request[:0], `{"operations":[`...)
+	} else {
+		text = append(b.buffers.request, ',')
 	}
-	if len(b.members) > 0 {
-		text = append(text, ',')
-	}
-	text = appendString(append(text, '{'), path.Base(m.path))
-	text = append(m.body.appendJSON(append(text, ':')), '}')
-	if len(b.members) > 0 && len(text)+len(`{"operations":[]}`) > batchBytesMax {
+	text = appendString(append(text, '{'), path.Base(route))
+	text = append(body.appendJSON(append(text, ':')), '}')
+	if b.size > 0 && len(text)+len("]}") > batchBytesMax {
 		return false
 	}
-	b.members, b.operations = append(b.members, m), text
+	b.size, b.buffers.request = b.size+1, text
 	return true
 }
 
-func (b *batch) appendJSON(text []byte) []byte {
-	return append(append(append(text, `{"operations":[`...), b.operations...), "]}"...)
+// content is the body of the request. It is valid until free.
+func (b *batch) content() []byte { return append(b.buffers.request, "]}"...) }
+
+// free ends the use of a batch, and of the bodies in its answer.
+func (b *batch) free() {
+	if b.buffers != nil {
+		b.buffers.response.Reset()
+		freeBuffers.Put(b.buffers)
+		b.buffers = nil
+	}
 }
 
-// sendBatch is send for all members at once. A member gets its outcome even if its context has ended, since the
-// connection is closed only when all contexts have, or ctx.
-func (c *Client) sendBatch(ctx context.Context, b *batch) (whole *exchange, wasClosed bool) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	heardOutAt := now() + b.heardFor
-	go func() {
-		for _, m := range b.members {
-			select {
-			case <-m.ctx.Done():
-			case <-ctx.Done():
-				return
-			}
-		}
-		_ = sleep(ctx, heardOutAt-now())
-		cancel(errClosed)
-	}()
-	whole = &exchange{request: b.request(), node: b.node, key: b.key, members: b.members}
+// sendBatch is send for a batch.
+func (c *Client) sendBatch(ctx context.Context, b *batch) *exchange {
+	whole := &exchange{request: b.request(), node: b.node, key: b.key, batch: b}
 	c.send(ctx, whole)
-	b.hasFailed = whole.err != nil
-	wasClosed = b.hasFailed && ctx.Err() != nil
-	if b.hasFailed && !wasClosed && !whole.isNodeDown() {
+	if whole.err != nil && ctx.Err() == nil && !whole.isNodeDown() {
 		b.node.note(func(h *health) { h.batchFailedAt = now() })
 	}
-	for i, m := range b.members {
-		m.takeShare(whole, i)
-	}
-	return whole, wasClosed
-}
-
-// sendRenewals is sendBatch for renewals, which don't trust a node's batches after a silence as long as patience. onSlow
-// is called then.
-func (c *Client) sendRenewals(b *batch, patience time.Duration, onSlow func()) {
-	silence := time.AfterFunc(patience, func() {
-		b.node.note(func(h *health) { h.slowRenewalBatches++ })
-		onSlow()
-	})
-	whole, wasClosed := c.sendBatch(context.Background(), b)
-	if wasSlow := !silence.Stop(); wasSlow {
-		b.node.note(func(h *health) {
-			if h.slowRenewalBatches--; wasClosed && whole.isConnected.Load() {
-				h.renewalBatchLostAt = now()
-			}
-		})
-	}
+	return whole
 }
 
 // isNodeDown says whether an exchange has failed as any other would have: by its connection, or by a node's own 503.
@@ -129,36 +96,36 @@ func (x *exchange) isNodeDown() bool {
 }
 
 func (b *batch) request() request {
-	return request{path: "/v1/locks/batch", body: b, decode: func(text []byte) answer {
-		if answers, isPlain := readPlainBatch(text, len(b.members)); isPlain && len(answers) == len(b.members) {
+	return request{path: "/v1/locks/batch", decode: func(text []byte) answer {
+		if answers, isPlain := readPlainBatch(text, b.size); isPlain && len(answers) == b.size {
 			return batchAnswers{answers}
 		}
 		var decoded batchAnswers
 		// Broken JSON leaves the list empty. A value of a wrong type is skipped, and so spoils only its own answer.
-		if _ = json.Unmarshal(text, &decoded); len(decoded.Answers) != len(b.members) {
+		if _ = json.Unmarshal(text, &decoded); len(decoded.Answers) != b.size {
 			return nil
 		}
 		return decoded
 	}}
 }
 
-// takeShare sets the outcome of the member with index i from that of its batch.
-func (m member) takeShare(whole *exchange, i int) {
-	m.sent = whole.sent
+// takeShare sets the outcome of the operation with index i from that of its batch.
+func (x *exchange) takeShare(whole *exchange, i int) {
+	x.sent = whole.sent
 	switch {
 	case whole.status/100 == 4: // The single call will meet any real refusal.
-		m.isTurnedBack = true
+		x.isTurnedBack = true
 	case whole.err != nil:
 		failed := *whole.err
-		m.err, m.isStale, m.isBroken = &failed, whole.isStale, whole.isBroken
+		x.err, x.isStale, x.isBroken = &failed, whole.isStale, whole.isBroken
 	default:
 		own := whole.answer.(batchAnswers).Answers[i]
-		if m.isTurnedBack = own.Status == http.StatusRequestEntityTooLarge; m.isTurnedBack {
+		if x.isTurnedBack = own.Status == http.StatusRequestEntityTooLarge; x.isTurnedBack {
 			return
 		}
-		m.status = own.Status
-		if m.answer, m.err = m.read(own.Status, own.Body); m.answer == nil && m.err == nil {
-			m.err = strangerError(own.Status, nil)
+		x.status = own.Status
+		if x.answer, x.err = x.read(own.Status, own.Body); x.answer == nil && x.err == nil {
+			x.err = strangerError(own.Status, nil)
 		}
 	}
 }

@@ -196,10 +196,18 @@ func encodeWithProgram(own map[string]string) string {
 	return string(encoded)
 }
 
+// isPlainByte says which bytes encoding/json surely leaves as they are.
+var isPlainByte = func() (table [256]bool) {
+	for c := ' '; c <= '~'; c++ {
+		table[c] = !strings.ContainsRune(`"\<>&`, c)
+	}
+	return table
+}()
+
 // appendString leaves all escaping to encoding/json.
 func appendString(text []byte, value string) []byte {
 	for i := range len(value) {
-		if c := value[i]; c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
+		if !isPlainByte[value[i]] {
 			encoded, _ := json.Marshal(value) // A string can't fail.
 			return append(text, encoded...)
 		}

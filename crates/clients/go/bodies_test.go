@@ -97,13 +97,15 @@ func TestRenewalsReleasesAndBatchesAreEncodedAsByEncodingJSON(t *testing.T) {
 			b := byToken{d.text(), d.text(), d.number(), oneOf(d, true, false), d.text()}
 			fields, name := byTokenFields{b.name, b.token, b.ttlMS, b.done, b.result}, oneOf(d, "renew", "release")
 			checkEncoding(t, b, fields)
-			all.add(member{exchange: &exchange{request: request{path: "/v1/locks/" + name, body: b}}})
+			all.add("/v1/locks/"+name, b)
 			operations = append(operations, object{name: fields})
-			if all.add(member{exchange: &exchange{request: renewRequest(byToken{name: tooLongForABatch})}}) {
+			if all.add(renewPath, byToken{name: tooLongForABatch}) {
 				t.Fatal("a batch has no limit")
 			}
 		}
-		checkEncoding(t, &all, object{"operations": operations})
+		if want := (object{"operations": operations}).appendJSON(nil); string(all.content()) != string(want) {
+			t.Fatalf("got %s, want %s", all.content(), want)
+		}
 	}
 }
 

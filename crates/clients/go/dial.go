@@ -3,7 +3,9 @@ package lockstead
 import (
 	"cmp"
 	"context"
+	"io"
 	"net"
+	"sync"
 	"time"
 )
 
@@ -46,11 +48,22 @@ func dial(ctx context.Context, network, address string) (net.Conn, error) {
 		}
 		select {
 		case conn := <-connected:
-			return conn, nil
+			return connection{conn}, nil
 		case failure := <-failed:
 			err, left = cmp.Or(err, failure), left-1
 		case <-nextIsDue:
 		}
 	}
 	return nil, err
+}
+
+// connection lends net/http a buffer for large bodies, which would otherwise allocate one for each batch.
+type connection struct{ net.Conn }
+
+var freeCopyBuffers = sync.Pool{New: func() any { return new([batchBytesMax]byte) }}
+
+func (c connection) ReadFrom(body io.Reader) (int64, error) {
+	buffer := freeCopyBuffers.Get().(*[batchBytesMax]byte)
+	defer freeCopyBuffers.Put(buffer)
+	return io.CopyBuffer(struct{ io.Writer }{c.Conn}, body, buffer[:]) // The struct hides the ReadFrom of TCP.
 }

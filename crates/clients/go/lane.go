@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -81,7 +82,7 @@ func (c *Client) update(l *lane, change func(*lane)) {
 			return
 		case l.underWay == 1 || !takesBatches:
 			l.requests++
-			go c.sendTries(l, nil, []*try{l.pop()})
+			go c.sendTries(l, &batch{tries: []*try{l.pop()}})
 		default:
 			l.requests++
 			l.isGathering = true
@@ -110,7 +111,7 @@ func (l *lane) pop() *try {
 
 // dropClosed ends the closed tries at the head of the queue.
 func (l *lane) dropClosed() {
-	for len(l.queue) > 0 && l.queue[0].ctx.Err() != nil {
+	for len(l.queue) > 0 && l.queue[0].isCancelled() {
 		x := l.pop()
 		x.err = connectionError(errClosed)
 		x.end()
@@ -129,32 +130,31 @@ func (c *Client) gather(l *lane) {
 		}
 		runtime.Gosched()
 	}
-	b, tries := new(batch), []*try(nil)
+	b := new(batch)
 	c.update(l, func(l *lane) {
 		l.isGathering = false
+		b.tries = make([]*try, 0, min(len(l.queue), batchOperationsMax))
 		for l.dropClosed(); len(l.queue) > 0; l.dropClosed() {
 			x := l.queue[0]
-			if len(tries) > 0 && x.key != b.key || !b.add(member{&x.exchange, x.ctx}) {
+			if b.size > 0 && x.key != b.key || !b.add(x.path, x.body) {
 				break
 			}
-			b.node, b.key, tries = x.node, x.key, append(tries, l.pop())
+			b.node, b.key, b.tries = x.node, x.key, append(b.tries, l.pop())
 		}
 	})
-	c.sendTries(l, b, tries)
+	c.sendTries(l, b)
 }
 
-// sendTries sends one request, and ends its tries. Several tries are the members of b.
-func (c *Client) sendTries(l *lane, b *batch, tries []*try) {
-	switch {
-	case len(tries) == 1:
-		c.sendWithinGrace(tries[0])
-	case len(tries) > 1 && l.isOfRenewals:
-		c.sendRenewals(b, tries[0].slowAt-tries[0].started, func() {})
-	case len(tries) > 1:
-		c.sendAndNoteSilence(l, b)
+// sendTries sends one request, and ends its tries.
+func (c *Client) sendTries(l *lane, b *batch) {
+	if len(b.tries) == 1 {
+		c.sendWithinGrace(b.tries[0])
+	} else if len(b.tries) > 1 {
+		c.sendTogether(l, b)
 	}
+	b.free()
 	c.update(l, func(l *lane) { l.requests-- })
-	for _, x := range tries {
+	for _, x := range b.tries {
 		if x.isTurnedBack {
 			x.isConnected.Store(false)
 			go c.sendAlone(x)
@@ -164,23 +164,49 @@ func (c *Client) sendTries(l *lane, b *batch, tries []*try) {
 	}
 }
 
+// sendTogether gives each try its outcome, even one that is cancelled: the connection is closed only when all are.
+func (c *Client) sendTogether(l *lane, b *batch) {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	var cancelled atomic.Int64
+	count := func(cause error) {
+		if cancelled.Add(1) == int64(len(b.tries)) {
+			cancel(cause)
+		}
+	}
+	for _, x := range b.tries {
+		x.whenCancelled(count)
+	}
+	var whole *exchange
+	if first := b.tries[0]; l.isOfRenewals {
+		whole = c.sendRenewals(ctx, b, first.slowAt-first.started, func(context.Context, time.Duration) {})
+	} else {
+		whole = c.sendAndNoteSilence(ctx, l, b)
+	}
+	for i, x := range b.tries {
+		x.takeShare(whole, i)
+	}
+}
+
 func (c *Client) sendWithinGrace(x *try) {
-	ctx, cancel := context.WithTimeoutCause(x.ctx, grace, errSilent)
+	ctx, cancel := context.WithTimeoutCause(x.context(), grace, errSilent)
 	defer cancel()
 	c.send(ctx, &x.exchange)
 }
 
-func (c *Client) sendAndNoteSilence(l *lane, b *batch) {
+func (c *Client) sendAndNoteSilence(ctx context.Context, l *lane, b *batch) *exchange {
 	sent := now()
 	silence := time.AfterFunc(b.node.answerTime(), func() {
 		c.update(l, func(l *lane) { l.isSilent = l.isSilent || l.answeredAt < sent })
 	})
 	defer silence.Stop()
-	ctx, cancel := context.WithTimeoutCause(context.Background(), grace, errSilent)
+	ctx, cancel := context.WithTimeoutCause(ctx, grace, errSilent)
 	defer cancel()
-	if whole, _ := c.sendBatch(ctx, b); whole.status != 0 {
+	whole := c.sendBatch(ctx, b)
+	if whole.status != 0 {
 		c.update(l, func(l *lane) { l.isSilent, l.answeredAt = false, now() })
 	}
+	return whole
 }
 
 func (c *Client) sendScout(l *lane, x *try) {

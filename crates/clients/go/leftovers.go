@@ -50,6 +50,9 @@ func (l *leftovers) needsCancel() bool {
 	return l.late != nil || l.tries.hasPlace || l.tries.mayHaveTakenEffect()
 }
 
+// isClean says whether the copies of an acquire need no clean-up after a grant that came in time.
+func (t *tries) isClean() bool { return len(t.open) == 0 && !t.hasPlace && !t.unsure }
+
 // closeNeedless leaves open only the copies whose answers an older cluster may make necessary.
 func (l *leftovers) closeNeedless() {
 	for _, open := range l.tries.open {
@@ -57,7 +60,7 @@ func (l *leftovers) closeNeedless() {
 			open.close()
 		} else {
 			// A proxy may pass this copy on even if it is closed. Only its answer shows whether it got a lock.
-			time.AfterFunc(open.started+grace-now(), func() { open.cancel(errClosed) })
+			time.AfterFunc(open.started+grace-now(), open.cancel)
 		}
 	}
 }

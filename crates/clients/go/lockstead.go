@@ -23,6 +23,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -45,6 +46,7 @@ type Client struct {
 	renewer     *renewer
 	admission   admission
 	chores      chores
+	freeInboxes sync.Pool // not of the process, since a channel must not leave a bubble of testing/synctest
 
 	refusedPollAt atomic.Int64 // when the cluster last did so, on the clock of now
 }
@@ -84,7 +86,7 @@ func CA(path string) Option { return func(c *Client) { c.ca = path } }
 // empty text stands for LOCKSTEAD_ENDPOINTS of the environment, or else for http://127.0.0.1:7401.
 func New(endpoints string, options ...Option) (*Client, error) {
 	c := &Client{Timeout: 10 * time.Second, admission: admission{limit: limit{size: limitFirst}}}
-	c.renewer = &renewer{client: c, wake: make(chan struct{}, 1)}
+	c.renewer = newRenewer(c)
 	for _, option := range append([]Option{CA(os.Getenv("LOCKSTEAD_CA")), Logger(nil)}, options...) {
 		option(c)
 	}

@@ -45,9 +45,8 @@ type health struct {
 	verifiedAt time.Duration // a response with our cluster id; reset by a failure
 	roundTrip  time.Duration
 
-	batchFailedAt      time.Duration // as a single call might not have
-	renewalBatchLostAt time.Duration // It was slow, and was closed without an answer.
-	slowRenewalBatches int           // that are still open
+	batchFailedAt time.Duration // as a single call might not have
+	renewals      renewalHealth
 }
 
 func newNodes(addresses []string, config *tls.Config) *nodes {

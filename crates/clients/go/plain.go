@@ -6,7 +6,7 @@ package lockstead
 // Invariant: it never refuses a text. It either gives what encoding/json would give, or leaves the text to encoding/json.
 
 import (
-	"bytes"
+	"time"
 	"unicode/utf8"
 )
 
@@ -50,6 +50,13 @@ func decodeReleased(text []byte) answer {
 		return released{Name: string(b.name)}
 	}
 	return decode[released](text)
+}
+
+// readPlainDeadline is decodeLease and lease.deadline, without an allocation.
+func readPlainDeadline(text []byte, sent time.Duration) (deadline time.Duration, isPlain bool) {
+	b, isPlain := readPlainBody(text)
+	l := lease{TTL: &b.ttl, ExpiresIn: &b.expiresIn, Waited: b.waited}
+	return l.deadline(sent), isPlain && l.isWhole()
 }
 
 func (b plainBody) lease() lease {
@@ -110,13 +117,16 @@ func (r *plainReader) body() plainBody {
 
 func (r *plainReader) text() []byte {
 	r.expect(`"`)
-	text, rest, isClosed := bytes.Cut(r.rest, []byte{'"'})
-	for _, c := range text {
-		if c < ' ' || c == '\\' {
-			r.hasFailed = true
+	length, all := 0, byte(0)
+	for _, c := range r.rest {
+		if c < ' ' || c == '"' || c == '\\' {
+			break
 		}
+		length, all = length+1, all|c
 	}
-	r.rest, r.hasFailed = rest, r.hasFailed || !isClosed || !utf8.Valid(text)
+	text := r.rest[:length]
+	r.rest, r.hasFailed = r.rest[length:], r.hasFailed || all >= utf8.RuneSelf && !utf8.Valid(text)
+	r.expect(`"`)
 	return text
 }
 

@@ -49,6 +49,9 @@ func TestAnswersAreDecodedAsByEncodingJSON(t *testing.T) {
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("%q: got %+v, want %+v", text, got, want)
 		}
+		if deadline, isPlain := readPlainDeadline(text, 0); isPlain && (want[1] == nil || deadline != want[1].(lease).deadline(0)) {
+			t.Fatalf("%q: got %v, want %+v", text, deadline, want[1])
+		}
 	}
 }
 

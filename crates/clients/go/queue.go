@@ -5,67 +5,108 @@ import (
 	"time"
 )
 
-// queue is a list of holds, each with a moment. The earliest comes first. The zero value is empty.
+// queue is a list of holds, each with a moment. The earliest comes first.
+//
+// The holds of one batch get the same moments, one after the other. So the heap has runs of such holds, and stays small.
 type queue struct {
-	entries []entry
-	places  map[*hold]int
+	link   int // which of a hold's links it uses. Of the queues with one link, a hold is in at most one.
+	runs   runs
+	newest *run // or nil
+	len    int
 }
 
-type entry struct {
-	hold *hold
-	at   time.Duration
+const (
+	deadlineLink = iota
+	dueLink
+	dueSoonLink
+	linkCount
+)
+
+// run is a list of holds with the same moment. It is never empty.
+type run struct {
+	queue       *queue
+	at          time.Duration
+	first, last *hold
+	index       int // in the heap
+}
+
+// link is the place of a hold in a queue. It is zero if the hold has none.
+type link struct {
+	run            *run
+	previous, next *hold
 }
 
 // set adds a hold, or moves it to another moment.
 func (q *queue) set(h *hold, at time.Duration) {
-	q.remove(h)
-	heap.Push(q, entry{h, at})
-}
-
-func (q *queue) remove(h *hold) {
-	if place, isQueued := q.places[h]; isQueued {
-		heap.Remove(q, place)
+	h.unlink(q.link)
+	if q.newest == nil || q.newest.at != at {
+		q.newest = &run{queue: q, at: at, first: h}
+		heap.Push(&q.runs, q.newest)
+	} else {
+		q.newest.last.links[q.link].next = h
 	}
-}
-
-func (q *queue) has(h *hold) bool {
-	_, isQueued := q.places[h]
-	return isQueued
+	h.links[q.link], q.newest.last = link{run: q.newest, previous: q.newest.last}, h
+	q.len++
 }
 
 // earliest returns the first moment, or Forever if the queue is empty.
 func (q *queue) earliest() time.Duration {
-	if len(q.entries) == 0 {
+	if len(q.runs) == 0 {
 		return Forever
 	}
-	return q.entries[0].at
+	return q.runs[0].at
 }
 
-// take removes and returns the first hold. The queue must not be empty.
-func (q *queue) take() *hold { return heap.Pop(q).(entry).hold }
+// first returns the first hold. The queue must not be empty.
+func (q *queue) first() *hold { return q.runs[0].first }
 
-// The other methods are for package heap.
+func (h *hold) isLinked(which int) bool { return h.links[which].run != nil }
 
-func (q *queue) Len() int           { return len(q.entries) }
-func (q *queue) Less(i, j int) bool { return q.entries[i].at < q.entries[j].at }
-
-func (q *queue) Swap(i, j int) {
-	q.entries[i], q.entries[j] = q.entries[j], q.entries[i]
-	q.places[q.entries[i].hold], q.places[q.entries[j].hold] = i, j
-}
-
-func (q *queue) Push(pushed any) {
-	if q.places == nil {
-		q.places = map[*hold]int{}
+// unlink takes a hold out of the queue that uses this link, if any.
+func (h *hold) unlink(which int) {
+	l := h.links[which]
+	if l.run == nil {
+		return
 	}
-	q.places[pushed.(entry).hold] = len(q.entries)
-	q.entries = append(q.entries, pushed.(entry))
+	h.links[which] = link{}
+	if l.previous == nil {
+		l.run.first = l.next
+	} else {
+		l.previous.links[which].next = l.next
+	}
+	if l.next == nil {
+		l.run.last = l.previous
+	} else {
+		l.next.links[which].previous = l.previous
+	}
+	q := l.run.queue
+	if q.len--; l.run.first == nil {
+		heap.Remove(&q.runs, l.run.index)
+		if q.newest == l.run {
+			q.newest = nil
+		}
+	}
 }
 
-func (q *queue) Pop() any {
-	last := len(q.entries) - 1
-	popped := q.entries[last]
-	q.entries[last], q.entries = entry{}, q.entries[:last]
-	delete(q.places, popped.hold)
+// runs is a heap for package heap.
+type runs []*run
+
+func (r runs) Len() int           { return len(r) }
+func (r runs) Less(i, j int) bool { return r[i].at < r[j].at }
+
+func (r runs) Swap(i, j int) {
+	r[i], r[j] = r[j], r[i]
+	r[i].index, r[j].index = i, j
+}
+
+func (r *runs) Push(pushed any) {
+	pushed.(*run).index = len(*r)
+	*r = append(*r, pushed.(*run))
+}
+
+func (r *runs) Pop() any {
+	last := len(*r) - 1
+	popped := (*r)[last]
+	(*r)[last], *r = nil, (*r)[:last]
 	return popped
 }

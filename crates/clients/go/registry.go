@@ -32,7 +32,7 @@ var processRegistry registry
 type tenure struct {
 	client    *Client
 	token     string
-	claim     claim
+	claim     *claim // of its first hold
 	holds     []*hold
 	keptUntil time.Duration // on the clock of now
 	putOff    *hold         // the last hold, if it has ended and left the release to acquires in flight
@@ -50,8 +50,16 @@ type acquireInFlight struct {
 type releaseInFlight struct {
 	client *Client
 	name   string
-	claim  *claim // nil if the token has no hold, so that it may be any owner's
-	ended  chan struct{}
+	claim  *claim        // nil if the token has no hold, so that it may be any owner's
+	ended  chan struct{} // nil unless it is awaited
+}
+
+// noteWaiter makes ended usable. It needs the mutex.
+func (r *releaseInFlight) noteWaiter() *releaseInFlight {
+	if r.ended == nil {
+		r.ended = make(chan struct{})
+	}
+	return r
 }
 
 // index lists values under texts. The zero value is empty, and a text without values takes no memory.
@@ -102,7 +110,7 @@ func (r *registry) endAcquire(a *acquireInFlight) {
 	var sent []*releaseInFlight
 	for _, t := range slices.Clone(r.owned[a.claim.names[0]]) {
 		if release := r.tidy(t); release != nil {
-			sent = append(sent, release)
+			sent = append(sent, release.noteWaiter())
 		}
 	}
 	r.mu.Unlock()
@@ -119,7 +127,9 @@ func (r *registry) awaitReleases(ctx context.Context, c *Client, asked claim, b 
 	r.mu.Lock()
 	var inFlight []*releaseInFlight
 	for _, name := range asked.names {
-		inFlight = append(inFlight, r.releases[name]...)
+		for _, release := range r.releases[name] {
+			inFlight = append(inFlight, release.noteWaiter())
+		}
 	}
 	r.mu.Unlock()
 	for _, release := range inFlight {
@@ -161,7 +171,7 @@ func (r *registry) add(a *acquireInFlight, h *hold, deadline time.Duration) bool
 	if i := slices.IndexFunc(r.tenures[h.token], isShared); i >= 0 {
 		h.tenure = r.tenures[h.token][i]
 	} else {
-		h.tenure = &tenure{client: h.client, token: h.token, claim: h.claim}
+		h.tenure = &tenure{client: h.client, token: h.token, claim: &h.claim}
 		r.tenures.add(h.token, h.tenure)
 		if h.claim.owner != "" {
 			r.owned.add(h.claim.names[0], h.tenure)
@@ -227,7 +237,7 @@ func (r *registry) beginBareRelease(c *Client, name, token string) *releaseInFli
 				h.client.renewer.noteBareRelease(h)
 			}
 			r.drop(t)
-			known = &t.claim
+			known = t.claim
 		}
 	}
 	return r.beginRelease(c, name, known)
@@ -237,13 +247,15 @@ func (r *registry) endRelease(release *releaseInFlight) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.releases.remove(release.name, release)
-	close(release.ended)
+	if release.ended != nil {
+		close(release.ended)
+	}
 }
 
 // The methods below need the mutex.
 
 func (r *registry) beginRelease(c *Client, name string, of *claim) *releaseInFlight {
-	release := &releaseInFlight{client: c, name: name, claim: of, ended: make(chan struct{})}
+	release := &releaseInFlight{client: c, name: name, claim: of}
 	r.releases.add(name, release)
 	return release
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -22,75 +21,19 @@ type renewer struct {
 	client *Client
 	wake   chan struct{} // with room for one signal
 
-	mu        sync.Mutex
+	mu sync.Mutex
+	schedule
 	isRunning bool
-	deadlines queue // all holds
-	due       queue // the holds that have no renewal in flight
-	dueSoon   queue // those of them that may go in a batch, by the time from which they may
+	wakeAt    time.Duration // when the goroutine looks at the schedule without a signal
 	inFlight  int
+	scoutedAt time.Duration
 	trouble   string // of any renewal since the last success
 	warnedAt  time.Duration
+	losses    []*hold // that are not reported yet
 }
 
-// hold is the state of a [Lock]. The renewer refers only to this, so that a forgotten Lock can be garbage-collected.
-type hold struct {
-	client      *Client
-	name, token string
-	also        []string // the further names
-	claim       claim
-	tenure      *tenure // set by the registry
-	outer       *hold   // the one in whose context it was taken, or nil
-	isExclusive bool
-	isScheduled bool
-	fence       uint64
-	ttl         time.Duration // that the caller has asked for
-	delay       time.Duration
-	granted     time.Duration // on the clock of now
-	ctx         context.Context
-	end         context.CancelCauseFunc // ends ctx
-
-	isTTLRefused atomic.Bool // The cluster has lowered its longest TTL since the grant.
-
-	// The mutex of the renewer guards the rest.
-	deadline     time.Duration      // on the clock of now; 0 when the lock is over
-	stopRenewal  context.CancelFunc // of the renewal in flight, or nil
-	inBatches    context.Context    // of its batches since the last success, or nil
-	leaveBatches context.CancelFunc // ends inBatches
-	failedNode   *node              // where the latest of them has failed, or nil
-	trouble      string             // of its renewals since the last success
-	failedTurns  int                // since the last success
-	lostReason   LostReason
-	lostError    *Error
-}
-
-func (h *hold) isHeld() bool {
-	validFor, _ := h.client.renewer.state(h)
-	return validFor > 0
-}
-
-// patience is after how much silence another node is asked.
-func (h *hold) patience() time.Duration { return max(min(time.Second, h.ttl/8), 10*time.Millisecond) }
-
-// renewAt is when a quarter of the TTL is over. It needs the mutex of the renewer.
-func (h *hold) renewAt() time.Duration { return h.deadline - h.ttl/4*3 }
-
-func (h *hold) renewal() request {
-	body := byToken{name: h.name, token: h.token}
-	if !h.isTTLRefused.Load() { // The lock's own TTL may be that of another holder of the token, or of a keep.
-		body.ttlMS = milliseconds(h.ttl)
-	}
-	return renewRequest(body)
-}
-
-// whileHeld returns the tries of a holder's request, which go on for the given time whatever answers.
-func (h *hold) whileHeld(r request, within time.Duration) *tries {
-	t := h.client.tries(r, budget{start: now(), timeout: within})
-	t.patience, t.hasLock = h.patience(), true
-	return t
-}
-
-func renewRequest(body byToken) request {
-	return request{path: renewPath, body: body, decode: decodeLease}
+func newRenewer(c *Client) *renewer {
+	return &renewer{client: c, wake: make(chan struct{}, 1), schedule: newSchedule()}
 }
 
 // add renews a hold from now on.
@@ -102,7 +45,7 @@ func (r *renewer) add(h *hold, deadline time.Duration) {
 		r.isRunning = true
 		go r.run()
 	}
-	r.signal()
+	r.signalIfEarlier()
 }
 
 // remove ends a hold for this program, and returns for how long it was still valid. It fails if the lock was lost.
@@ -174,31 +117,33 @@ func (r *renewer) run() {
 func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for r.deadlines.earliest() <= now() {
-		r.lose(r.deadlines.take(), LostExpired)
+	at := now()
+	for r.deadlines.earliest() <= at {
+		r.lose(r.deadlines.first(), LostExpired)
 	}
-	for ; r.inFlight < renewalsAtOnceMax && r.due.earliest() <= now(); r.inFlight++ {
-		h := r.due.take()
-		if b := r.takeBatch(h); b != nil {
-			go r.renewTogether(b)
-			continue
+	for r.advance(at); r.inFlight < renewalsAtOnceMax; r.inFlight++ {
+		h, mayBatch := r.takeUrgent()
+		if h == nil {
+			break
+		}
+		if mayBatch {
+			if b := r.takeBatch(h, at); b != nil {
+				go r.renewTogether(b)
+				continue
+			}
 		}
 		var ctx context.Context
 		ctx, h.stopRenewal = context.WithCancel(context.Background())
 		go r.renew(ctx, h, grace<<min(h.failedTurns, 2), h.failedNode)
 	}
-	wakeAt = r.deadlines.earliest()
-	if r.inFlight < renewalsAtOnceMax {
-		wakeAt = min(wakeAt, r.due.earliest())
-	}
-	r.isRunning = r.deadlines.Len() > 0
-	return wakeAt, r.isRunning
+	r.wakeAt, r.isRunning = r.nextStep(), r.deadlines.len > 0
+	return r.wakeAt, r.isRunning
 }
 
 // renew renews one hold. After its turn the hold goes to the back of the queue, so that stuck renewals make room for
 // others. The next turn is longer, in case the link is only slow. failedNode, if any, is asked last.
 func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failedNode *node) {
-	t := h.whileHeld(h.renewal(), turn)
+	t := h.whileHeld(renewRequest(h.renewalBody()), turn)
 	if failedNode != nil {
 		t.visit(failedNode).startedAt = t.start
 	}
@@ -213,21 +158,20 @@ func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failed
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer r.signal()
-	r.inFlight--
+	defer r.endRequest()
 	h.stopRenewal()
 	h.stopRenewal = nil
 	switch {
 	case r.check(h) == 0: // A lock that was lost stays lost, since somebody may have been told.
 	case err == nil:
-		r.noteRenewal(h, &won.exchange)
+		r.noteRenewal(h, won.answer.(lease).deadline(won.sent), won.sent)
 	case errors.Is(err, context.Canceled): // A slow batch has renewed it.
 		r.prolong(h, 0, 0)
 	case lostReasonOf(err) != "":
 		r.lose(h, lostReasonOf(err))
 	default:
 		h.failedTurns++
-		r.due.set(h, max(now(), t.start+h.patience()))
+		r.retryAlone(h, max(now(), t.start+h.patience()))
 	}
 }
 
@@ -239,48 +183,62 @@ func (r *renewer) noteTrouble(h *hold, trouble string, isSerious bool) {
 	if warns {
 		r.warnedAt = now()
 	}
-	locks := r.deadlines.Len()
+	locks := r.deadlines.len
 	r.mu.Unlock()
-	if warns {
-		r.client.logger.Warn("renewals are failing", "lock", h.name, "locks_held", locks, "trouble", trouble)
+	if warns { // A handler may block.
+		go r.client.logger.Warn("renewals are failing", "lock", h.name, "locks_held", locks, "trouble", trouble)
+	}
+}
+
+// reportLosses tells the registry and the logger. That can't be done under the mutex: the one of the registry is never taken
+// after it, and a handler may block, or call this client.
+func (r *renewer) reportLosses() {
+	type loss struct {
+		hold    *hold
+		reason  LostReason
+		message string
+	}
+	var losses []loss
+	r.mu.Lock()
+	for _, h := range r.losses {
+		losses = append(losses, loss{h, h.lostReason, h.lostError.Message})
+	}
+	r.losses = nil
+	r.mu.Unlock()
+	for _, l := range losses {
+		processRegistry.forget(l.hold)
+	}
+	for _, l := range losses {
+		r.client.logger.Warn("a lock was lost", "lock", l.hold.name, "fence", l.hold.fence, "reason", string(l.reason),
+			"error", l.message)
 	}
 }
 
 // The methods below need the mutex.
 
 // noteRenewal takes in a success.
-func (r *renewer) noteRenewal(h *hold, won *exchange) {
+func (r *renewer) noteRenewal(h *hold, deadline, sent time.Duration) {
 	h.trouble, r.trouble, h.failedTurns, h.failedNode = "", "", 0, nil
-	h.stopRequests()
-	r.prolong(h, won.answer.(lease).deadline(won.sent), won.sent+h.patience())
-}
-
-// stopRequests gives up what is in flight for a hold.
-func (h *hold) stopRequests() {
+	h.successes++
 	if h.stopRenewal != nil {
 		h.stopRenewal()
 	}
-	if h.inBatches != nil {
-		h.leaveBatches()
-		h.inBatches = nil
-	}
+	r.prolong(h, deadline, sent+h.patience())
 }
 
-// prolong sets a later deadline. The next renewal is due when a quarter of the TTL is over, but not before notBefore.
-// It may join a batch a little earlier, so that locks that were taken at different times get into step.
+// prolong sets a later deadline, and plans the next renewal.
 func (r *renewer) prolong(h *hold, deadline, notBefore time.Duration) {
-	h.deadline = max(h.deadline, deadline)
-	r.deadlines.set(h, h.deadline)
+	r.setDeadline(h, max(h.deadline, deadline))
 	if h.stopRenewal == nil { // Otherwise the end of that renewal sets the next one.
-		dueAt := max(h.renewAt(), notBefore)
-		r.due.set(h, dueAt)
-		r.dueSoon.set(h, dueAt-h.ttl/32)
+		r.plan(h, notBefore)
 	}
 }
 
 // check returns for how long a hold is valid. It notices an expiry even before the goroutine of the renewer does.
-func (r *renewer) check(h *hold) time.Duration {
-	left := h.deadline - now()
+func (r *renewer) check(h *hold) time.Duration { return r.checkAt(h, now()) }
+
+func (r *renewer) checkAt(h *hold, at time.Duration) time.Duration {
+	left := h.deadline - at
 	if h.deadline != 0 && left <= 0 {
 		r.lose(h, LostExpired)
 	}
@@ -294,20 +252,40 @@ func (r *renewer) lose(h *hold, reason LostReason) {
 func (r *renewer) loseWith(h *hold, reason LostReason, lost *Error) {
 	h.lostReason, h.lostError = reason, lost
 	r.drop(h, h.lostError)
-	go processRegistry.forget(h) // Its mutex can't be taken after ours.
-	// A handler may block, or call this client.
-	go r.client.logger.Warn("a lock was lost", "lock", h.name, "fence", h.fence, "reason", string(reason),
-		"error", h.lostError.Message)
+	if r.losses = append(r.losses, h); len(r.losses) == 1 {
+		go r.reportLosses()
+	}
 }
 
 func (r *renewer) drop(h *hold, cause error) {
-	h.deadline = 0
+	r.delete(h)
 	h.end(cause)
-	h.stopRequests()
-	r.deadlines.remove(h)
-	r.due.remove(h)
-	r.dueSoon.remove(h)
+	if h.stopRenewal != nil {
+		h.stopRenewal()
+	}
+	if r.deadlines.len == 0 {
+		r.signal()
+	}
+}
+
+// endRequest makes room for another renewal or batch.
+func (r *renewer) endRequest() {
+	r.inFlight--
 	r.signal()
+}
+
+// nextStep is when a hold expires, or is due and has room.
+func (r *renewer) nextStep() time.Duration {
+	if r.inFlight < renewalsAtOnceMax {
+		return min(r.deadlines.earliest(), r.due.earliest())
+	}
+	return r.deadlines.earliest()
+}
+
+func (r *renewer) signalIfEarlier() {
+	if r.nextStep() < r.wakeAt {
+		r.signal()
+	}
 }
 
 func (r *renewer) signal() {

@@ -1,91 +1,129 @@
 package lockstead
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 )
 
-// renewalBatch is one try of several renewals. If it fails or is slow, they go to the next node in another batch. They go
+// renewalBatch is one try of several renewals. If it fails or is overdue, they go to the next node in another batch. They go
 // alone only if no node that works takes batches, or if their own answer calls for it.
+//
+// Single calls can't renew very many locks in time. So while no node takes batches and a whole one is ready, a scout is
+// sent now and then all the same. Its answer ends the node's pause.
 type renewalBatch struct {
 	batch
-	holds    []*hold // one for each member
+	renewals []renewal
 	patience time.Duration
 	dueAt    time.Duration // of the first hold
-	isBlamed atomic.Bool   // It has failed through the fault of its node.
+	isScout  bool
+	isBlamed bool // It has failed through the fault of its node.
+}
+
+// renewal is a hold in a batch.
+type renewal struct {
+	hold      *hold
+	successes uint64        // of the hold, when it joined
+	deadline  time.Duration // that the batch has brought, or 0
+	failure   *exchange     // what it has brought otherwise
+}
+
+// isNeeded is false if the lock is over, or was renewed by another request. It needs the mutex of the renewer.
+func (m *renewal) isNeeded() bool { return m.hold.deadline != 0 && m.hold.successes == m.successes }
+
+// renewalBody is a hold as a payload, which costs no allocation.
+type renewalBody hold
+
+func (h *renewalBody) appendJSON(text []byte) []byte {
+	return (*hold)(h).renewalBody().appendJSON(text)
 }
 
 // takeBatch takes the holds that may be renewed together with one that is due. It returns nil if that one goes alone.
 // It needs the mutex.
-func (r *renewer) takeBatch(due *hold) *renewalBatch {
-	mayShare := r.dueSoon.has(due)
-	if r.dueSoon.remove(due); !mayShare || r.dueSoon.earliest() > now() {
+func (r *renewer) takeBatch(due *hold, at time.Duration) *renewalBatch {
+	if r.companion(at) == nil {
 		return nil
 	}
 	n := r.client.nodes.forBatch()
-	if !n.takesRenewalBatches() {
-		return nil
-	}
-	b := &renewalBatch{batch: batch{node: n, key: r.client.keys.get(), heardFor: grace}, patience: Forever, dueAt: due.renewAt()}
-	b.addHold(due)
-	for r.dueSoon.earliest() <= now() {
-		h := r.dueSoon.take()
-		if !b.addHold(h) {
-			r.dueSoon.set(h, 0)
-			break
+	isScout := !n.takesRenewalBatches()
+	if isScout {
+		if r.ready.len < batchOperationsMax || isWithin(r.scoutedAt, due.patience()) {
+			return nil
 		}
-		r.due.remove(h)
+		r.scoutedAt = at
+	}
+	b := &renewalBatch{batch: batch{node: n, key: r.client.keys.get()}, patience: Forever, dueAt: due.renewAt(), isScout: isScout}
+	b.renewals = make([]renewal, 0, min(1+r.ready.len+r.dueSoon.len, batchOperationsMax))
+	for h := due; h != nil && b.add(renewPath, (*renewalBody)(h)); h = r.companion(at) {
+		h.unplan()
+		b.renewals, b.patience = append(b.renewals, renewal{hold: h, successes: h.successes}), min(b.patience, h.patience())
 	}
 	return b
 }
 
-func (b *renewalBatch) addHold(h *hold) bool {
-	x := &exchange{request: h.renewal()}
-	if h.inBatches == nil {
-		h.inBatches, h.leaveBatches = context.WithCancel(context.Background())
-	}
-	if !b.add(member{x, h.inBatches}) {
-		return false
-	}
-	b.holds, b.patience = append(b.holds, h), min(b.patience, h.patience())
-	return true
-}
-
-// renewTogether sends a batch. If that is slow, it makes room for the next try, but its answer still counts.
+// renewTogether sends a batch. If that is overdue, it makes room for the next try, but its answer still counts.
 func (r *renewer) renewTogether(b *renewalBatch) {
-	started := now()
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	started, isHandedOver := now(), false
 	blame := func(h *hold, trouble string) {
 		b.node.avoid(started)
-		b.isBlamed.Store(true)
-		r.client.logger.Debug("a batch of renewals was not decided", "node", b.node.address, "trouble", trouble)
+		b.isBlamed = true
+		go r.client.logger.Debug("a batch of renewals was not decided", "node", b.node.address, "trouble", trouble)
 		r.noteTrouble(h, b.node.address+": "+trouble, now()-min(started, b.dueAt) >= b.patience)
 		r.verifyHint()
 	}
-	var once sync.Once
-	r.client.sendRenewals(&b.batch, b.patience, func() {
-		blame(b.holds[0], fmt.Sprintf("no answer within %v", b.patience.Round(time.Millisecond)))
-		once.Do(func() { r.handOver(b, func(member, *hold) bool { return true }) })
-	})
-	r.settle(b)
-	for i, m := range b.members {
-		if m.ctx.Err() == nil && m.err != nil && m.err.Kind == ErrUnavailable && !m.isStale {
-			blame(b.holds[i], m.err.Message)
-			break
+	whole := r.client.sendRenewals(ctx, &b.batch, b.patience, func(open context.Context, silence time.Duration) {
+		blame(b.renewals[0].hold, fmt.Sprintf("no answer within %v", silence.Round(time.Millisecond)))
+		// If the node answers other batches, something may swallow just this one.
+		isOvertaken := b.node.hasOvertaken(started, b.patience)
+		r.handOver(b, func(m *renewal) bool { return !isOvertaken || !m.hold.isOnLastTries() })
+		isHandedOver = true
+		// It stays open for a while even if no hold needs it, to learn whether the node answers batches.
+		for sleep(open, max(started+grace-now(), b.patience)) == nil && r.needs(b) {
 		}
+		cancel(errClosed)
+	})
+	b.read(whole)
+	if m := r.settle(b, whole.sent); m != nil {
+		blame(m.hold, m.failure.err.Message)
 	}
-	once.Do(func() { r.handOver(b, b.mayBatchAgain) })
+	if isHandedOver {
+		return
+	}
+	r.handOver(b, func(m *renewal) bool {
+		if m.failure.isBroken && whole.isConnected.Load() { // A proxy may reset only batches.
+			return !m.hold.isOnLastTries()
+		}
+		return whole.err != nil || m.failure.isNodeDown()
+	})
 }
 
-// mayBatchAgain says whether another batch may decide what this one, which has ended, has not. It needs the mutex.
-func (b *renewalBatch) mayBatchAgain(m member, h *hold) bool {
-	if m.isBroken && m.isConnected.Load() { // A proxy may reset only batches, so the last tries go alone.
-		return h.deadline-now() > h.ttl/4
+// isOnLastTries says whether a hold had better go alone after a batch that may have failed for being one. It needs the mutex.
+func (h *hold) isOnLastTries() bool { return h.deadline-now() <= h.ttl/4 }
+
+// read sets the outcome of each renewal from that of the batch.
+func (b *renewalBatch) read(whole *exchange) {
+	defer b.free()
+	all, _ := whole.answer.(batchAnswers)
+	for i := range b.renewals {
+		m := &b.renewals[i]
+		if whole.err == nil && all.Answers[i].Status == http.StatusOK {
+			if deadline, isPlain := readPlainDeadline(all.Answers[i].Body, whole.sent); isPlain {
+				m.deadline = deadline
+				continue
+			}
+		}
+		x := &exchange{request: renewRequest(byToken{})}
+		if x.takeShare(whole, i); x.answer != nil {
+			m.deadline = x.answer.(lease).deadline(x.sent)
+		} else {
+			m.failure = x
+		}
 	}
-	return b.hasFailed || m.isNodeDown()
 }
 
 // verifyHint greets the leader's own address if no other works. A batch may go there only after it has answered.
@@ -96,44 +134,67 @@ func (r *renewer) verifyHint() {
 	}
 }
 
-// settle takes in the answers that decide a renewal.
-func (r *renewer) settle(b *renewalBatch) {
+func (r *renewer) needs(b *renewalBatch) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer r.signal()
-	for i, m := range b.members {
-		switch h := b.holds[i]; {
-		case r.check(h) == 0 || m.ctx.Err() != nil: // The lock is over, or was renewed alone.
-		case m.answer != nil:
-			r.noteRenewal(h, m.exchange)
-		case m.err != nil && lostReasonOf(m.err) != "":
-			r.lose(h, lostReasonOf(m.err))
-		}
-	}
+	return slices.ContainsFunc(b.renewals, func(m renewal) bool { return m.isNeeded() })
 }
 
-// handOver makes the undecided holds of a batch due again.
-func (r *renewer) handOver(b *renewalBatch, mayBatch func(member, *hold) bool) {
+// settle takes in the answers that decide a renewal. It returns one that the node has failed to decide, or nil.
+func (r *renewer) settle(b *renewalBatch, sent time.Duration) (undecided *renewal) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer r.signalIfEarlier()
+	at := now()
+	for i := range b.renewals {
+		switch m := &b.renewals[i]; {
+		case r.checkAt(m.hold, at) == 0 || !m.isNeeded():
+		case m.failure == nil:
+			r.noteRenewal(m.hold, m.deadline, sent)
+		case m.failure.err == nil: // It was turned back.
+		case lostReasonOf(m.failure.err) != "":
+			r.lose(m.hold, lostReasonOf(m.failure.err))
+		case m.failure.err.Kind == ErrUnavailable && !m.failure.isStale:
+			undecided = cmp.Or(undecided, m)
+		}
+	}
+	return undecided
+}
+
+// handOver makes the undecided holds of a batch due again, and makes room for another request.
+func (r *renewer) handOver(b *renewalBatch, mayBatch func(*renewal) bool) {
 	var nextBatchAt time.Duration
 	if next := r.client.nodes.forBatch(); next.takesRenewalBatches() && !next.seemsToWork() { // All addresses have just failed.
 		nextBatchAt = next.history().failedAt + b.patience/2
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer r.signal()
-	r.inFlight--
-	for i, h := range b.holds {
-		if b.members[i].ctx.Err() != nil {
+	var pause time.Duration
+	at := now()
+	for i := range b.renewals {
+		m := &b.renewals[i]
+		if !m.isNeeded() {
 			continue
 		}
-		dueAt := min(now(), h.renewAt())
-		if mayBatch(b.members[i], h) {
-			dueAt = max(dueAt, nextBatchAt)
-			r.dueSoon.set(h, dueAt)
+		if !b.isScout && mayBatch(m) {
+			r.retry(m.hold, max(at, nextBatchAt))
+			pause = nextBatchAt - at
+		} else {
+			r.retryAlone(m.hold, at)
 		}
-		r.due.set(h, dueAt)
-		if b.isBlamed.Load() {
-			h.failedNode = b.node
+		if b.isBlamed {
+			m.hold.failedNode = b.node
 		}
 	}
+	if pause <= 0 {
+		r.endRequest()
+		return
+	}
+	// The room stays taken meanwhile. Otherwise a whole backlog would be sent in each pause, only to fail.
+	r.signal()
+	time.AfterFunc(pause, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.endRequest()
+	})
 }

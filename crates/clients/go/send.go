@@ -52,7 +52,7 @@ type exchange struct {
 	key  string
 	wait time.Duration // how long the node may hold the request in the queue of a lock
 
-	members []member // if it carries a batch
+	batch *batch // that it carries in place of a body, or nil
 
 	isConnected atomic.Bool // The request may have arrived. This field may be read while the exchange goes on.
 
@@ -97,21 +97,31 @@ func (c *Client) send(ctx context.Context, x *exchange) {
 
 // roundTrip returns a response with its whole body. It follows no redirect.
 func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []byte, error) {
+	method, content, text, members := http.MethodGet, []byte(nil), new(bytes.Buffer), []*try(nil)
+	var writers atomic.Int32
+	if b := x.batch; b != nil {
+		method, content, text, members = http.MethodPost, b.content(), &b.buffers.response, b.tries
+		defer func() {
+			if writers.Load() != 0 { // net/http may go on reading a body when its request has ended.
+				b.buffers.request = nil
+			}
+		}()
+	} else if x.body != nil {
+		method, content = http.MethodPost, x.body.appendJSON(make([]byte, 0, usualBodyBytes))
+	}
 	var isReused, hasBegun atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(connection httptrace.GotConnInfo) {
+			writers.Add(1)
 			x.isConnected.Store(true)
-			for _, m := range x.members {
+			for _, m := range members {
 				m.isConnected.Store(true)
 			}
 			isReused.Store(connection.Reused)
 		},
+		WroteRequest:         func(httptrace.WroteRequestInfo) { writers.Add(-1) },
 		GotFirstResponseByte: func() { hasBegun.Store(true) },
 	})
-	method, content := http.MethodGet, []byte(nil)
-	if x.body != nil {
-		method, content = http.MethodPost, x.body.appendJSON(make([]byte, 0, usualBodyBytes))
-	}
 	asked, err := http.NewRequestWithContext(ctx, method, x.node.address+x.path, bytes.NewReader(content))
 	if err != nil {
 		return nil, nil, err
@@ -139,7 +149,6 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 	if response.StatusCode == http.StatusSwitchingProtocols { // No context can end the reading of such a body.
 		return response, nil, nil
 	}
-	var text bytes.Buffer
 	text.Grow(int(min(max(response.ContentLength, 0), batchBytesMax)) + bytes.MinRead)
 	if _, err := text.ReadFrom(io.LimitReader(response.Body, bodyBytesMax+1)); err != nil {
 		return nil, nil, fmt.Errorf("the response was cut off: %w", err)

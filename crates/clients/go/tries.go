@@ -3,7 +3,6 @@ package lockstead
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -53,7 +52,7 @@ type tries struct {
 	onTrouble  func(string)       // if not nil, it gets the report after each try that fails or is slow
 	onAcquire  func(*acquisition) // if not nil, it may change each copy of an acquire before that is sent
 	open       []*try             // oldest first
-	ended      chan *try
+	*inbox
 	visits     []*visit
 	newest     *try          // nil before the first one
 	quietUntil time.Duration // no try starts before this
@@ -61,22 +60,6 @@ type tries struct {
 	badKeys    []string
 	hasPlace   bool // the leader keeps a place in the queue for the next copy
 	unsure     bool // a try that decided nothing may have taken effect all the same
-}
-
-// try is one copy of the request, or a greeting.
-type try struct {
-	exchange
-	started     time.Duration
-	slowAt      time.Duration
-	isSlow      bool
-	isRepeated  bool // It replaces a try on a stale connection.
-	isClosed    bool
-	hasMoreWait bool            // The caller waits for longer than this request.
-	isContinued bool            // It says so to the node.
-	lane        *lane           // that counts it until it is received, or nil
-	ctx         context.Context // ends when it is closed
-	cancel      context.CancelCauseFunc
-	ended       chan<- *try
 }
 
 // visit is what a call knows of one node.
@@ -89,8 +72,18 @@ type visit struct {
 	trouble   *Error // of the last try here that failed or was slow
 }
 
+// inbox is what a call waits for. Those of finished calls are used again, since they are a good part of a call's cost.
+type inbox struct {
+	ended chan *try
+	timer *time.Timer
+}
+
 func (c *Client) tries(r request, b budget) *tries {
-	return &tries{client: c, request: r, budget: b, patience: time.Second, ended: make(chan *try, 1)}
+	in, isUsed := c.freeInboxes.Get().(*inbox)
+	if !isUsed {
+		in = &inbox{make(chan *try, 1), time.NewTimer(Forever)}
+	}
+	return &tries{client: c, request: r, budget: b, patience: time.Second, inbox: in}
 }
 
 // call is run, and closes the tries that are left.
@@ -101,19 +94,18 @@ func (t *tries) call(ctx context.Context) (*try, error) {
 
 // run returns the first try that succeeds, or the first refusal. Other tries may still be open.
 func (t *tries) run(ctx context.Context) (*try, error) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
+	defer t.timer.Stop()
 	for ctx.Err() == nil {
 		wakeAt, goesOn := t.advance(ctx)
 		if !goesOn {
 			return nil, &Error{Kind: ErrUnavailable, Message: "no node could decide: " + t.report()}
 		}
-		timer.Reset(wakeAt - now())
+		t.timer.Reset(wakeAt - now())
 		var ended *try
 		select {
 		case ended = <-t.ended:
 		case <-ctx.Done():
-		case <-timer.C:
+		case <-t.timer.C:
 			select {
 			case ended = <-t.ended: // An answer that has arrived comes before the timer.
 			default:
@@ -243,7 +235,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 		old.close()
 	}
 	v := t.visit(n)
-	x := &try{exchange: exchange{request: t.request, node: n, key: t.client.keys.get()}, started: now(), ended: t.ended}
+	x := &try{exchange: exchange{request: t.request, node: n, key: t.client.keys.get()}, started: now(), caller: ctx, ended: t.ended}
 	if greets {
 		x.request = greeting
 	} else if asked, ok := t.body.(*acquisition); ok {
@@ -261,8 +253,6 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 		t.newest, t.quietUntil = x, x.slowAt
 	}
 	t.open = append(t.open, x)
-	// The owner closes the try. An acquire may want its answer after the caller has left.
-	x.ctx, x.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	switch {
 	case x.wait > 0:
 		patience := min(n.answerTime()<<min(t.abandoned[n], 3), grace)
@@ -270,7 +260,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 			patience = grace
 		}
 		go func() {
-			t.client.sendWaiting(x.ctx, &x.exchange, patience)
+			t.client.sendWaiting(x.context(), &x.exchange, patience)
 			x.end()
 		}()
 	case t.mayCombine && !greets:
@@ -283,7 +273,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 }
 
 func (c *Client) sendAlone(x *try) {
-	c.send(x.ctx, &x.exchange)
+	c.send(x.context(), &x.exchange)
 	x.end()
 }
 
@@ -424,7 +414,6 @@ func (t *tries) mayHaveTakenEffect() bool {
 
 // remove forgets a try that was received from ended.
 func (t *tries) remove(x *try) {
-	x.cancel(nil)
 	x.leaveLane()
 	t.open = slices.DeleteFunc(t.open, func(open *try) bool { return open == x })
 	t.unsure = t.unsure || !x.isGreeting() && x.err != nil && x.err.unsure
@@ -433,31 +422,18 @@ func (t *tries) remove(x *try) {
 	}
 }
 
-// closeAll closes the open tries, and drops what comes of them.
+// closeAll ends a call. It closes the open tries, and drops what comes of them.
 func (t *tries) closeAll() {
+	ended := t.ended
 	for _, open := range t.open {
 		open.close()
-		go func() { (<-t.ended).leaveLane() }()
+		go func() { (<-ended).leaveLane() }()
 	}
-}
-
-var errClosed = errors.New("the try was given up")
-
-// end hands a try back to its call. It never blocks, so that a busy caller can't hold up the others in its batch.
-func (x *try) end() {
-	select {
-	case x.ended <- x:
-	default:
-		go func() { x.ended <- x }()
+	if len(t.open) == 0 {
+		t.client.freeInboxes.Put(t.inbox)
 	}
+	t.inbox = nil
 }
-
-func (x *try) close() {
-	x.isClosed = true
-	x.cancel(errClosed)
-}
-
-func (x *try) isVerifyingHint() bool { return x.node.isHint && x.isGreeting() }
 
 // sleep returns an error if the context ends before the time is over.
 func sleep(ctx context.Context, d time.Duration) error {
