@@ -38,7 +38,7 @@ const DIRECTIONS: [(&str, &[&str]); 10] = [
 ];
 
 /// All that the pure crate is built on.
-const CORE_DEPENDENCIES: [&str; 3] = ["bincode", "serde", "thiserror"];
+const CORE_DEPENDENCIES: [&str; 4] = ["bincode", "hashbrown", "serde", "thiserror"];
 
 /// What only one crate may name.
 const ONLY_IN: [(&str, &str); 4] = [

@@ -141,6 +141,23 @@ impl Event {
         Self { swap, ..Self::new(position, change, hold, ending.filter(|_| before.is_some_and(is_in_use))) }
     }
 
+    /// The event of a `Renew` record that has left `hold` as it is now.
+    pub(crate) fn of_renewal(position: Position, hold: &Hold) -> Self {
+        let swap = hold.request_id.as_ref().filter(|_| hold.is_redis()).cloned();
+        // The request id lies elsewhere in memory, and cloning the whole hold would fetch it.
+        let hold = Hold {
+            lock: hold.lock.clone(),
+            owner: hold.owner.clone(),
+            request_id: None,
+            key: hold.key.clone(),
+            extent: hold.extent.clone(),
+            metadata: hold.metadata.clone(),
+            cooldown: hold.cooldown.clone(),
+            ..*hold
+        };
+        Self { swap, ..Self::new(position, Change::Renewed, hold, None) }
+    }
+
     /// The event of a record that drops `hold`.
     pub(crate) fn of_drop(position: Position, hold: Hold, reason: DropReason) -> Self {
         let why = match reason {

@@ -288,7 +288,9 @@ impl LockKey {
     }
 
     fn split(&self) -> (&str, &str) {
-        self.0.split_once('\0').unwrap_or(("", &self.0))
+        // Nearly every key is of this namespace, and the search takes longer than the comparison.
+        let of_default = self.0.strip_prefix("default\0").map(|name| ("default", name));
+        of_default.or_else(|| self.0.split_once('\0')).unwrap_or(("", &self.0))
     }
 }
 

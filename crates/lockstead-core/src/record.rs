@@ -1,7 +1,6 @@
-//! What the log carries: batches of self-contained, idempotent records.
+//! What the log carries: batches of idempotent records.
 //!
-//! The leader decides, the log carries facts: a record says what is now true, whole, and its application depends on
-//! nothing but the record itself.
+//! The leader decides, the log carries facts: a record says what is now true, and applying it decides nothing.
 //!
 //! Layout of an encoded batch: its [`Level`] as one byte, the term and the lease time as 8 little-endian bytes each, then the
 //! records one after another in bincode's standard configuration, up to the end.
@@ -216,6 +215,11 @@ impl Hold {
         if self.cooldown.is_some() { left_ms } else { left_ms.min(self.ttl.as_ms()) }
     }
 
+    /// The part of [`Record::restated_bytes`] that a renewal can change.
+    pub(crate) fn timing_bytes(&self) -> u64 {
+        encoding::encoded_bytes(&(self.ttl, self.deadline)) as u64
+    }
+
     /// What is left of the hold: it belongs to nobody, and keeps its lock taken until `deadline`. The owner is still
     /// named, for people. `token` is one that nobody is given.
     pub(crate) fn cooled_down(self, why: Cooldown, deadline: LeaseTime, token: Token) -> Self {
@@ -247,7 +251,7 @@ pub enum Live {
 /// One fact. New kinds are added at the end: the position is part of the log's format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// This hold is in force: a grant or a renewal.
+    /// This hold is in force: a grant, or a change of a hold.
     Hold(Hold),
     /// The hold (lock, fence) is over, on all its locks.
     Drop {
@@ -279,6 +283,16 @@ pub enum Record {
     EndedBy(RequestId),
     /// As `NotedJob`, for a record with extras.
     ExtendedJob(Box<(Job, JobNotes, Vec<JobExtra>)>),
+    /// The hold with this fence has this TTL and this deadline. It is no statement of the hold, which a replay may not
+    /// have yet. Then it only tells the residue of its TTL.
+    Renew {
+        /// The fence of the hold.
+        fence: Fence,
+        /// Its TTL.
+        ttl: Ttl,
+        /// Its deadline.
+        deadline: LeaseTime,
+    },
 }
 
 impl Record {
@@ -305,7 +319,7 @@ impl Record {
             Self::JobKey(..) | Self::NotedJob(_) | Self::EndTime(_) | Self::BrokenBy(_) | Self::EndedBy(_) => {
                 Level::THREE
             }
-            Self::ExtendedJob(_) => Level::FOUR,
+            Self::ExtendedJob(_) | Self::Renew { .. } => Level::FOUR,
             Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
         }
     }

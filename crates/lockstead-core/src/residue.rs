@@ -13,7 +13,7 @@ use crate::jobs::Jobs;
 use crate::keys::Keys;
 use crate::level::Level;
 use crate::record::Hold;
-use crate::units::{FENCE_MAX, Fence, LeaseTime, in_words};
+use crate::units::{FENCE_MAX, Fence, LeaseTime, Ttl, in_words};
 
 /// What a snapshot keeps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,8 +104,13 @@ impl Residue {
     /// Takes note of a hold that was stated.
     pub(crate) fn raise(&mut self, hold: &Hold) {
         self.last_fence = self.last_fence.max(hold.fence);
-        self.ttl_max_ms = self.ttl_max_ms.max(hold.ttl.as_ms());
         self.delay_max_ms = self.delay_max_ms.max(hold.delay_ms);
+        self.raise_ttl(hold.ttl);
+    }
+
+    /// Takes note of a TTL that was granted.
+    pub(crate) fn raise_ttl(&mut self, ttl: Ttl) {
+        self.ttl_max_ms = self.ttl_max_ms.max(ttl.as_ms());
     }
 }
 

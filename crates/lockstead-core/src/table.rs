@@ -1,21 +1,20 @@
 //! The replicated table: the holds, keys and jobs that result from applying the log.
 //!
-//! A record is applied without any check against the table. The leader has decided already. Also, while the log is
+//! A record is applied without any decision. The leader has decided already. Also, while the log is
 //! replayed over a snapshot's residue, the table may show a state that never existed, so a check could give different
 //! results on different nodes. The one rule that makes an entry void reads only the entry.
 //!
 //! Invariants:
 //! 1. No number of the residue falls, and no retired id comes back.
-//! 2. A hold is keyed by (lock, fence). A hold of several locks has a copy under each, and the copies are stated and
+//! 2. A fence names one hold. A hold of several locks has a copy under each, and the copies are stated and
 //!    dropped together. A lock without holds is not kept.
-//! 3. Each live hold is listed exactly once in the order of deadlines and once in the order of statements, under its
-//!    first lock.
+//! 3. Each live hold is listed exactly once in each of the orders of fences, deadlines and statements, under its first
+//!    lock.
 //! 4. The snapshot index is below the newest statement of every live record, so a replay of the log after that index
-//!    states each of them again.
+//!    states each of them again. A `Renew` record is no statement: it can't bring a hold back.
 //! 5. A void entry changes nothing.
 //! 6. The table reads no clock, and only a `Drop` record ends a hold.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
@@ -25,16 +24,20 @@ use crate::identity::NodeId;
 use crate::jobs::{Job, Jobs};
 use crate::keys::Keys;
 use crate::level::Level;
-use crate::name::{KeyName, LockKey, listed};
+use crate::name::{KeyName, LockKey, Metadata, OwnerName, listed};
 use crate::record::{Batch, BatchError, Hold, Live, Record};
 use crate::residue::Residue;
-use crate::units::{Fence, LeaseTime};
+use crate::units::{Fence, LeaseTime, Ttl};
 
 pub use holders::Holders;
 pub(crate) use holders::{Lookup, TokenBytes};
+use names::Names;
+use recent::Recent;
 use slots::{Left, Slot, Slots};
 
 mod holders;
+mod names;
+mod recent;
 mod slots;
 
 /// What the table did with an entry.
@@ -53,13 +56,14 @@ pub type Observer<'a> = &'a mut dyn FnMut(LeaseTime, Event);
 #[derive(Clone, Debug, Default)]
 pub struct Table {
     residue: Residue,
-    locks: BTreeMap<LockKey, Slot>,
+    locks: Names,
     slots: Slots,
-    /// Fences are unique, so a slot orders nothing here or below.
-    deadlines: BTreeSet<(LeaseTime, Fence, Slot)>,
-    statements: BTreeSet<(u64, Fence, Slot)>,
+    /// The slot of each hold's first lock.
+    fences: BTreeMap<Fence, Slot>,
+    deadlines: BTreeSet<(LeaseTime, Fence)>,
+    statements: BTreeSet<(u64, Fence)>,
     /// Derived: the holds of Redis clients.
-    of_redis: BTreeSet<(Fence, Slot)>,
+    of_redis: BTreeSet<Fence>,
     /// Derived: what restating every live record would take.
     live_bytes: u64,
     /// Derived: the places that cooldowns take.
@@ -68,6 +72,8 @@ pub struct Table {
     places: u64,
     /// Derived: the places of those that were made with each key.
     of_keys: HashMap<KeyName, u64>,
+    recent_labels: Recent<Metadata>,
+    recent_owners: Recent<OwnerName>,
 }
 
 impl PartialEq for Table {
@@ -79,7 +85,8 @@ impl PartialEq for Table {
                 mine.totals() == others.totals() && mine.as_slice().iter().all(is_in_both)
             })
         };
-        self.residue == other.residue && self.locks.len() == other.locks.len() && self.locks.iter().all(same)
+        let locks = self.locks.ordered();
+        self.residue == other.residue && locks.len() == other.locks.ordered().len() && locks.iter().all(same)
     }
 }
 
@@ -109,12 +116,21 @@ impl Table {
         for (number, record) in (0..).zip(batch.records) {
             let position = Position::of_record(index, number);
             match record {
-                Record::Hold(hold) => {
+                Record::Hold(mut hold) => {
+                    self.share_texts(&mut hold);
                     let before = self.state(index, hold.clone());
                     let event = Event::of_statement(position, before.as_ref(), hold);
                     observe(batch.time, event.completed(self, end_time, broken_by.take()));
                 }
-                Record::Restate(Live::Hold(hold)) => drop(self.state(index, hold)),
+                Record::Renew { fence, ttl, deadline } => {
+                    if let Some(hold) = self.renew(fence, ttl, deadline) {
+                        observe(batch.time, Event::of_renewal(position, hold));
+                    }
+                }
+                Record::Restate(Live::Hold(mut hold)) => {
+                    self.share_texts(&mut hold);
+                    self.state(index, hold);
+                }
                 Record::Drop { lock, fence, reason } => {
                     let swap = ended_by.take();
                     if let Some(hold) = self.drop_hold(&lock, fence) {
@@ -240,22 +256,22 @@ impl Table {
     /// The live holds of a lock; `None` if it is free.
     #[must_use]
     pub fn holders(&self, lock: &LockKey) -> Option<&Holders> {
-        self.locks.get(lock).map(|slot| self.slots.of(*slot))
+        self.locks.get(lock, &self.slots).map(|slot| self.slots.of(slot))
     }
 
     /// The held locks whose names begin with `prefix` and come after `after`, in the order of the names, byte by byte.
     pub fn locks(&self, prefix: &str, after: &str) -> impl Iterator<Item = (&LockKey, &Holders)> + use<'_> {
-        listed(&self.locks, prefix, after).map(|(lock, slot)| (lock, self.slots.of(*slot)))
+        listed(self.locks.ordered(), prefix, after).map(|(lock, slot)| (lock, self.slots.of(*slot)))
     }
 
     /// The holds of Redis clients whose fences are at least `fence_min`, the lowest first.
     pub fn redis_holds(&self, fence_min: Fence) -> impl Iterator<Item = &Hold> {
-        self.of_redis.range((fence_min, Slot::FIRST)..).map(|(fence, slot)| self.hold_at(*slot, *fence))
+        self.of_redis.range(fence_min..).map(|fence| self.hold_of(*fence))
     }
 
     /// Every live hold once, in no order.
     pub fn all_holds(&self) -> impl Iterator<Item = &Hold> {
-        self.statements.iter().map(|(_, fence, slot)| self.hold_at(*slot, *fence))
+        self.fences.iter().map(|(fence, slot)| self.hold_at(*slot, *fence))
     }
 
     /// How many live records a namespace has. Walks the whole table.
@@ -348,13 +364,13 @@ impl Table {
     /// Live holds whose deadline is at or before `now`, earliest first.
     pub fn expired(&self, now: LeaseTime) -> impl Iterator<Item = (&LockKey, Fence)> {
         let until_now = self.deadlines.iter().take_while(move |(deadline, ..)| *deadline <= now);
-        until_now.map(|(_, fence, slot)| (&self.hold_at(*slot, *fence).lock, *fence))
+        until_now.map(|(_, fence)| (&self.hold_of(*fence).lock, *fence))
     }
 
     /// Live holds in the order of their newest statements, the oldest first. The first ones hold the snapshot index
     /// back.
     pub fn by_statement(&self) -> impl Iterator<Item = (u64, &LockKey, Fence)> {
-        self.statements.iter().map(|(stated_at, fence, slot)| (*stated_at, &self.hold_at(*slot, *fence).lock, *fence))
+        self.statements.iter().map(|(stated_at, fence)| (*stated_at, &self.hold_of(*fence).lock, *fence))
     }
 
     /// Log index of the newest statement of a hold.
@@ -363,18 +379,52 @@ impl Table {
         self.holders(lock)?.stated(fence).map(|(_, index)| index)
     }
 
+    fn hold_of(&self, fence: Fence) -> &Hold {
+        self.hold_at(self.fences[&fence], fence)
+    }
+
     fn hold_at(&self, slot: Slot, fence: Fence) -> &Hold {
         self.slots.of(slot).get(fence).expect("invariant 3 of the table: the orders name only live holds")
     }
 
-    /// Puts a hold in force. Gives the one that had its fence.
-    fn state(&mut self, index: u64, mut hold: Hold) -> Option<Hold> {
-        self.residue.raise(&hold);
+    /// Lets a hold share its key, its labels and its owner with the holds that have the same.
+    fn share_texts(&mut self, hold: &mut Hold) {
         if let Some(key) = &mut hold.key
             && let Some((known, _)) = self.of_keys.get_key_value(key)
         {
-            // Its name is kept once, however many locks it holds.
             *key = known.clone();
+        }
+        self.recent_labels.share(&mut hold.metadata);
+        if let Some(owner) = &mut hold.owner {
+            self.recent_owners.share(owner);
+        }
+    }
+
+    /// Sets the TTL and the deadline of a hold on all its locks, and returns it. A cooldown stays as it is.
+    fn renew(&mut self, fence: Fence, ttl: Ttl, deadline: LeaseTime) -> Option<&Hold> {
+        self.residue.raise_ttl(ttl);
+        let slot = *self.fences.get(&fence)?;
+        let before = self.slots.of(slot).get(fence).filter(|hold| hold.cooldown.is_none())?;
+        self.live_bytes -= before.timing_bytes();
+        self.deadlines.remove(&(before.deadline, fence));
+        self.deadlines.insert((deadline, fence));
+        let further: Vec<_> = before.terms().further().filter_map(|lock| self.locks.get(lock, &self.slots)).collect();
+        for slot in further {
+            self.slots.of_mut(slot).retime(fence, ttl, deadline);
+        }
+        let hold = self.slots.of_mut(slot).retime(fence, ttl, deadline)?;
+        self.live_bytes += hold.timing_bytes();
+        Some(hold)
+    }
+
+    /// Puts a hold in force. Gives the one that had its fence.
+    fn state(&mut self, index: u64, hold: Hold) -> Option<Hold> {
+        self.residue.raise(&hold);
+        // No leader moves a fence to other locks. But bytes that say so must not break the invariants.
+        if let Some(other) = self.fences.get(&hold.fence).map(|slot| self.hold_at(*slot, hold.fence))
+            && !other.terms().locks().eq(hold.terms().locks())
+        {
+            self.drop_hold(&other.lock.clone(), hold.fence);
         }
         for lock in hold.terms().further() {
             self.put_copy(index, lock, hold.clone());
@@ -386,24 +436,26 @@ impl Table {
         let (deadline, fence, is_first) = (hold.deadline, hold.fence, hold.lock == *lock);
         let is_redis = hold.is_redis();
         self.count_in(&hold, is_first);
-        let (slot, before) = match self.locks.entry(lock.clone()) {
-            Entry::Occupied(entry) => {
-                if is_first {
-                    // A name is kept once, however often its lock is stated.
-                    hold.lock = entry.key().clone();
-                }
-                (*entry.get(), self.slots.put(*entry.get(), hold, index))
+        let (slot, before) = if let Some(slot) = self.locks.get(lock, &self.slots) {
+            // A name is kept once, however often its lock is stated.
+            if let Some(other) = self.slots.of(slot).as_slice().first().filter(|other| other.lock == hold.lock) {
+                hold.lock = other.lock.clone();
             }
-            Entry::Vacant(entry) => (*entry.insert(self.slots.add(hold, index)), None),
+            (slot, self.slots.put(slot, hold, index))
+        } else {
+            let slot = self.slots.add(hold, index);
+            self.locks.insert(lock.clone(), slot);
+            (slot, None)
         };
         if let Some((before, stated_before)) = &before {
-            self.forget(lock, slot, before, *stated_before);
+            self.forget(lock, before, *stated_before);
         }
         if is_first {
-            self.deadlines.insert((deadline, fence, slot));
-            self.statements.insert((index, fence, slot));
+            self.fences.insert(fence, slot);
+            self.deadlines.insert((deadline, fence));
+            self.statements.insert((index, fence));
             if is_redis {
-                self.of_redis.insert((fence, slot));
+                self.of_redis.insert(fence);
             }
         }
         before.map(|(before, _)| before)
@@ -418,12 +470,12 @@ impl Table {
     }
 
     fn drop_copy(&mut self, lock: &LockKey, fence: Fence) -> Option<Hold> {
-        let slot = *self.locks.get(lock)?;
+        let slot = self.locks.get(lock, &self.slots)?;
         let (hold, stated_at, left) = self.slots.remove(slot, fence)?;
         if left == Left::Nothing {
             self.locks.remove(lock);
         }
-        self.forget(lock, slot, &hold, stated_at);
+        self.forget(lock, &hold, stated_at);
         Some(hold)
     }
 
@@ -440,7 +492,7 @@ impl Table {
     }
 
     /// Takes a copy that has left the slot of `lock` out of the counts and orders.
-    fn forget(&mut self, lock: &LockKey, slot: Slot, hold: &Hold, stated_at: u64) {
+    fn forget(&mut self, lock: &LockKey, hold: &Hold, stated_at: u64) {
         self.places -= 1;
         self.cooldowns -= usize::from(hold.cooldown.is_some());
         if let Some(key) = &hold.key
@@ -453,10 +505,11 @@ impl Table {
         }
         if hold.lock == *lock {
             self.live_bytes -= Record::restated_bytes(hold);
-            self.deadlines.remove(&(hold.deadline, hold.fence, slot));
-            self.statements.remove(&(stated_at, hold.fence, slot));
+            self.fences.remove(&hold.fence);
+            self.deadlines.remove(&(hold.deadline, hold.fence));
+            self.statements.remove(&(stated_at, hold.fence));
             if hold.is_redis() {
-                self.of_redis.remove(&(hold.fence, slot));
+                self.of_redis.remove(&hold.fence);
             }
         }
     }

@@ -4,8 +4,9 @@
 use std::collections::HashMap;
 
 use lockstead_core::{
-    Acquire, Arbiter, Batch, Caller, Extent, Fence, LeaseTime, Limits, LocalTime, LockKey, LockName, Metadata, Mode,
-    Now, Op, Proof, Record, Release, Renew, Request, RequestNumber, Restating, Table, Token, Ttl, WallTime,
+    Acquire, Arbiter, Batch, Caller, Extent, Fence, LeaseTime, Level, Limits, LocalTime, LockKey, LockName, Metadata,
+    Mode, Now, Op, Proof, Record, Release, Renew, Request, RequestNumber, Residue, Restating, Table, Token, Ttl,
+    WallTime,
 };
 use proptest::prelude::*;
 
@@ -40,7 +41,7 @@ enum Ask {
 fn ask() -> impl Strategy<Value = Ask> {
     prop_oneof![
         2 => (0_u8..30).prop_map(Ask::Keep),
-        1 => (0_u8..30).prop_map(Ask::Renew),
+        4 => (0_u8..30).prop_map(Ask::Renew),
         1 => (0_u8..30).prop_map(Ask::Release),
         6 => Just(Ask::Cycle),
     ]
@@ -79,7 +80,7 @@ impl Log {
             cleaning,
             label,
             arbiter: Arbiter::new(1, Limits::default()),
-            table: Table::default(),
+            table: Table::from_residue(&Residue { level: Level::NEWEST, ..Residue::default() }),
             entry_bytes: Vec::new(),
             first_stated: HashMap::new(),
             asked: 0,
@@ -279,4 +280,12 @@ fn one_old_hold_keeps_the_log_for_ever_unless_it_is_restated_and_its_newest_stat
     assert!(tail_bytes(Some(cleaning), Label::Newest) <= bound_bytes);
     assert!(tail_bytes(None, Label::Newest) > 100 * bound_bytes / 2);
     assert!(tail_bytes(Some(cleaning), Label::First) > 100 * bound_bytes / 2);
+}
+
+#[test]
+fn a_hold_that_is_only_ever_renewed_does_not_keep_the_log() {
+    let renewed: Vec<_> = std::iter::once(vec![Ask::Keep(1)]).chain((0..2_000).map(|_| vec![Ask::Renew(1)])).collect();
+    let log = Log::run(Some(Cleaning { tail_bytes_min: 1_000, bytes_max: 100 }), Label::Newest, &renewed);
+    assert!(log.most.tail_bytes < 1_200 && log.restated_bytes < log.asked_bytes / 10, "{:?}", log.most);
+    assert!(Log::run(None, Label::Newest, &renewed).most.tail_bytes > 50_000, "renewals moved the label");
 }

@@ -183,6 +183,14 @@ fn a_job_with_its_key_and_notes_lies_in_these_bytes() {
 }
 
 #[test]
+fn a_renewal_lies_in_these_bytes() {
+    let records = vec![Record::Renew { fence: Fence(300), ttl: Ttl::DEFAULT, deadline: LeaseTime(70_000) }];
+    let batch = Batch { term: 3, time: LeaseTime(0x0102), records };
+    assert_eq!(batch.encode(), unhex(&format!("04 {} 0c fb2c01 fb3075 fc70110100", &HEADER[2..])));
+    assert_eq!(Batch::decode(&batch.encode()), Ok(batch));
+}
+
+#[test]
 fn the_encoder_knows_its_size_at_each_step() {
     let mut encoder = BatchEncoder::new(3, LeaseTime(0x0102));
     assert_eq!((encoder.records(), encoder.len_bytes()), (0, BATCH_HEADER_BYTES));
@@ -236,7 +244,9 @@ fn a_record_with_a_text_out_of_bounds_does_not_decode() {
 
 #[test]
 fn no_bytes_that_pass_for_a_batch_can_stop_a_node() {
-    mutations::check_mutations(&[batch().encode()], |bytes| {
+    let renewal = Record::Renew { fence: hold().fence, ttl: Ttl::DEFAULT, deadline: LeaseTime(9) };
+    let renewed = Batch { records: vec![Record::Hold(hold()), renewal, Record::Hold(hold())], ..batch() };
+    mutations::check_mutations(&[batch().encode(), renewed.encode()], |bytes| {
         let Ok(batch) = Batch::decode(&bytes) else { return };
         // Not at level 1: there a shared hold with a TTL of 0, which no node writes, reads as one of the first release.
         let mut again = batch.encode();

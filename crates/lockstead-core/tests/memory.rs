@@ -5,12 +5,13 @@
 use std::ops::Range;
 
 use lockstead_core::{
-    Batch, BatchEncoder, DropReason, Extent, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Record, Table,
-    Token, Ttl, WallTime,
+    Batch, BatchEncoder, DropReason, Extent, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Record,
+    RequestId, Table, Token, Ttl, WallTime,
 };
 
-/// The most that a held lock may take in the table, in bytes: names of 24 bytes, a token, no owner.
-const HOLD_BYTES_MAX: u64 = 400;
+/// The most that a held lock may take in the table, in bytes, with the request id and the labels that clients send.
+/// These names come in order, which is the worst case: it leaves the nodes of a tree half empty.
+const HOLD_BYTES_MAX: u64 = 480;
 /// Records of one batch.
 const RECORDS: usize = 64;
 
@@ -19,19 +20,20 @@ fn lock(number: u64) -> LockKey {
 }
 
 fn hold(number: u64, deadline: u64) -> Hold {
+    let labels = [("host", "worker-17"), ("pid", "4711"), ("program", "billing")].map(|it| (it.0.into(), it.1.into()));
     Hold {
         lock: lock(number),
         fence: Fence(number + 1),
         token: Token(u128::from(number).to_be_bytes()),
         owner: None,
-        request_id: None,
+        request_id: RequestId::parse(&format!("{number:032}")).ok(),
         key: None,
         mode: Mode::Exclusive,
         ttl: Ttl::DEFAULT,
         deadline: LeaseTime(deadline),
         delay_ms: 0,
         acquired_at: WallTime(1_700_000_000_000),
-        metadata: Metadata::default(),
+        metadata: Metadata::parse(labels.into()).expect("within bounds"),
         cooldown: None,
         done: false,
         extent: Extent::default(),
@@ -40,7 +42,8 @@ fn hold(number: u64, deadline: u64) -> Hold {
 
 /// A hold with as many labels as its metadata can have, so that they are as short as can be.
 fn labelled(number: u64) -> Hold {
-    let labels = (0..1_200).map(|label| (format!("{label:x}"), String::new())).collect();
+    let labels = (0..1_200).map(|label| (format!("{label:x}"), String::new()));
+    let labels = labels.chain([("own".to_owned(), number.to_string())]).collect();
     Hold { metadata: Metadata::parse(labels).expect("within bounds"), ..hold(number, 60_000) }
 }
 

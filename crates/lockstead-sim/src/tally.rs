@@ -39,9 +39,10 @@ pub(crate) enum Rare {
     LateCopyRefused,
     PollsJudged,
     CommonFault,
+    SmallRenewal,
 }
 
-const NAMED: [(Rare, &str); 34] = [
+const NAMED: [(Rare, &str); 35] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -76,6 +77,7 @@ const NAMED: [(Rare, &str); 34] = [
     (Rare::LateCopyRefused, "a copy refused as cancelled"),
     (Rare::PollsJudged, "a grant whose place was checked across polls"),
     (Rare::CommonFault, "grants while all new connections fail"),
+    (Rare::SmallRenewal, "a small record for a renewal"),
 ];
 
 /// How often each rare path was reached.

@@ -108,7 +108,7 @@ impl RoundBuilder<'_> {
         // The waiter may be ready although nothing was freed: it has moved forward, or its turn came while its position
         // was kept.
         let may_fit_now = now_at < position || before.kept_until.is_some();
-        self.push_undo(Undo::Waiter { now_at: Some(now_at), before: Some(before) });
+        self.push_undo(Undo::Waiter { now_at: Some(now_at), before: Some(Box::new(before)) });
         self.arbiter.queues.insert(Waiter {
             position: now_at,
             by: request.by.clone(),
@@ -228,7 +228,7 @@ impl RoundBuilder<'_> {
             self.answer_granted(&waiter.requests, &Outcome::Granted(Grant { renewed: true, ..grant.clone() }));
             // This waiter counted against those behind it, but gets no hold of its own. So its share is free now.
             self.mark_due(acquire.terms(), None);
-            self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
+            self.push_undo(Undo::Waiter { now_at: None, before: Some(Box::new(waiter)) });
         }
         Ok(())
     }

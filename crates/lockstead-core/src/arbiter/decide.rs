@@ -20,13 +20,10 @@ use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Now, Round, Undo};
 use crate::jobs::{Failure, JobChange, JobSetting, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
-use crate::lease_clock::drift_of_wait_ms;
 use crate::level::Level;
 use crate::name::{KeyName, LockKey};
-use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Mode, Record};
-use crate::request::{
-    Answer, Break, Broken, GiveBack, Grant, Op, Outcome, Proof, Release, Renew, Renewal, Request, RequestNumber,
-};
+use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Record};
+use crate::request::{Answer, Break, Broken, GiveBack, Op, Outcome, Release, Renew, Request, RequestNumber};
 use crate::table::{Lookup, Table, TokenBytes};
 use crate::terms::Terms;
 use crate::units::{Fence, LeaseTime, Token};
@@ -42,11 +39,14 @@ const EXAMINED_MAX: u64 = 100_000;
 /// Refusals write nothing, so the size of the entry does not bound them.
 const FURTHER_LOCKS_MAX: usize = 2_048;
 
-/// A `Drop` is short, but every node has work for each lock of its hold, and for its labels. So each lock after the
+/// A `Drop` or a `Renew` is short, but every node has work for each lock of its hold. So each lock after the
 /// first fills the entry like this many bytes. So does each further queue that a pool's waiter leaves.
-const DROPPED_LOCK_BYTES: usize = 16;
+const FURTHER_LOCK_BYTES: usize = 16;
 /// This many bytes of a dropped hold's labels fill the entry like one byte.
 const DROPPED_LABEL_BYTES: usize = 16;
+
+/// A round sets memory aside for at most this many of the pending requests.
+const EXPECTED_REQUESTS_MAX: usize = 1_024;
 
 /// A round that is being decided.
 pub(super) struct RoundBuilder<'a> {
@@ -59,8 +59,8 @@ pub(super) struct RoundBuilder<'a> {
     pub(super) head_records: usize,
     /// The entry is full once it has this many bytes.
     full_bytes: usize,
-    /// The work of the entry's `Drop` records beyond their size, in bytes.
-    dropped_bytes: usize,
+    /// The work of the entry's `Drop` and `Renew` records beyond their size, in bytes.
+    pub(super) work_bytes: usize,
     has_end_time: bool,
     answers: Vec<Answer>,
     decided: Vec<Decided>,
@@ -68,6 +68,9 @@ pub(super) struct RoundBuilder<'a> {
     undo: Vec<Undo>,
     expired: u64,
     pub(super) restated: u64,
+    pub(super) renewed: u64,
+    /// How many renewals have written their whole holds only because those were stated long ago.
+    pub(super) stating_renewals: usize,
     /// How many waiters this round has examined, each counted once per lock.
     pub(super) examined: u64,
     /// How many waiters this round has granted from a pool.
@@ -86,22 +89,25 @@ impl<'a> RoundBuilder<'a> {
     ) -> Self {
         let entry = BatchEncoder::at_level(table.level(), arbiter.term, now.lease);
         let full_bytes = arbiter.limits.batch_full_bytes;
+        let expected = arbiter.pending.len().min(EXPECTED_REQUESTS_MAX);
         Self {
             arbiter,
-            view: View::new(table, in_flight),
+            view: View::new(table, in_flight, expected),
             now,
             token,
             entry,
             head_records: 0,
             full_bytes,
-            dropped_bytes: 0,
+            work_bytes: 0,
             has_end_time: false,
-            answers: Vec::new(),
-            decided: Vec::new(),
+            answers: Vec::with_capacity(expected),
+            decided: Vec::with_capacity(expected),
             overdue: Vec::new(),
-            undo: Vec::new(),
+            undo: Vec::with_capacity(expected + 1),
             expired: 0,
             restated: 0,
+            renewed: 0,
+            stating_renewals: 0,
             examined: 0,
             pool_grants: 0,
             refusal_bytes: Cell::new(0),
@@ -113,7 +119,7 @@ impl<'a> RoundBuilder<'a> {
     pub(super) fn end_overdue(&mut self) {
         while let Some(lapsed) = self.arbiter.queues.pop_lapsed(self.now.local) {
             self.mark_due(lapsed.acquire.terms(), lapsed.acquire.owner.as_ref());
-            self.undo.push(Undo::Waiter { now_at: None, before: Some(lapsed) });
+            self.undo.push(Undo::Waiter { now_at: None, before: Some(Box::new(lapsed)) });
         }
         for number in self.arbiter.queues.due(self.now.local) {
             if self.is_overdue(number) {
@@ -186,7 +192,7 @@ impl<'a> RoundBuilder<'a> {
         assert!(self.entry.len_bytes() <= BATCH_BYTES_MAX, "invariant 5 of the arbiter: a batch is too large");
         for answer in &mut self.answers {
             if let Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _) = &mut answer.outcome {
-                grant.fresh &= !self.arbiter.claims.contains(&grant.fence);
+                grant.fresh &= !self.arbiter.claims.contains(grant.fence);
             }
         }
         let tick = self.hold_off_ends() || (tick_due && self.view.table().needs_ticks());
@@ -199,12 +205,13 @@ impl<'a> RoundBuilder<'a> {
             changes: self.view.into_changes(),
             expired: self.expired,
             restated: self.restated,
+            renewed: self.renewed,
         }
     }
 
-    /// How full the entry is: its size, plus the work of its `Drop` records.
+    /// How full the entry is: its size, plus the further work of its records.
     pub(super) fn filled_bytes(&self) -> usize {
-        self.entry.len_bytes() + self.dropped_bytes
+        self.entry.len_bytes() + self.work_bytes
     }
 
     /// Whether the entry has room for another step: a request, an expiry or a grant. If not, this asks for another
@@ -298,7 +305,7 @@ impl<'a> RoundBuilder<'a> {
 
     /// Returns the hold that a request has found, if the caller may change it on all its locks. Otherwise this refuses
     /// the request, and returns `None`.
-    fn authorized_hold(&mut self, request: &Request, verb: Verb, found: Option<Hold>) -> Option<Hold> {
+    pub(super) fn authorized_hold(&mut self, request: &Request, verb: Verb, found: Option<Hold>) -> Option<Hold> {
         let lacks = |lock: &LockKey| self.authorize(&request.by, verb, Target::Lock(lock.name())).is_err();
         let refusal = match found {
             None => Outcome::NotHolder,
@@ -326,8 +333,9 @@ impl<'a> RoundBuilder<'a> {
         }
     }
 
+    /// Nobody is given the token of a cooldown. Even so it finds none, because a `Renew` record can't change one.
     pub(super) fn hold_with_token(&self, lock: &LockKey, token: Option<Token>) -> Option<Hold> {
-        self.view.of(lock).find(&Lookup::Token(TokenBytes(token?.0))).next().cloned()
+        self.view.of(lock).find(&Lookup::Token(TokenBytes(token?.0))).find(|hold| hold.cooldown.is_none()).cloned()
     }
 
     fn release(&mut self, request: &Request, release: &Release) {
@@ -338,22 +346,6 @@ impl<'a> RoundBuilder<'a> {
         }
         self.end(&hold, DropReason::Released);
         self.answer_logged(request.number, self.waited_ms(request), Outcome::Released);
-    }
-
-    fn renew(&mut self, request: &Request, renew: &Renew, key: Option<&KeyName>) {
-        let found = match &renew.proof {
-            Proof::Token(token) => self.hold_with_token(&renew.lock, *token),
-            Proof::Owner(owner) => self.hold_of_owner(&renew.lock, owner, key).cloned(),
-        };
-        let Some(hold) = self.authorized_hold(request, Verb::Acquire, found) else { return };
-        let done = renew.done && hold.mode == Mode::Exclusive;
-        let asked = Hold { ttl: renew.ttl.unwrap_or(hold.ttl), done: hold.done || done, ..hold.clone() };
-        self.extend_hold(request, &hold, asked, key, |Grant { fence, ttl, left_ms, .. }| {
-            Outcome::Renewed(Renewal { fence, ttl, left_ms })
-        });
-        if hold.done || done {
-            hold.terms().locks().for_each(|lock| self.refuse_as_done(lock));
-        }
     }
 
     fn give_back(&mut self, request: &Request, give_back: &GiveBack) {
@@ -424,7 +416,7 @@ impl<'a> RoundBuilder<'a> {
         let Some(before) = self.arbiter.queues.withdraw(number) else { return };
         self.mark_due(before.acquire.terms(), before.acquire.owner.as_ref());
         let now_at = (before.requests.len() > 1).then_some(before.position);
-        self.undo.push(Undo::Waiter { now_at, before: Some(before) });
+        self.undo.push(Undo::Waiter { now_at, before: Some(Box::new(before)) });
     }
 
     /// Ends the expired holds and cooldowns of a lock. Returns false if the entry became full before all were ended.
@@ -479,19 +471,19 @@ impl<'a> RoundBuilder<'a> {
     pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
         self.note_end(None);
         self.entry.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
-        self.count_freed_locks(hold.terms());
-        self.dropped_bytes += hold.metadata.len_bytes().unwrap_or(0) / DROPPED_LABEL_BYTES;
+        self.count_further_locks(hold.terms());
+        self.work_bytes += hold.metadata.len_bytes().unwrap_or(0) / DROPPED_LABEL_BYTES;
         self.view.remove(hold);
         self.mark_due(hold.terms(), hold.owner.as_ref());
         self.restart_idle_timers(hold.terms());
-        if self.arbiter.claims.remove(&hold.fence) {
+        if self.arbiter.claims.remove(hold.fence) {
             self.undo.push(Undo::Unclaimed(hold.fence));
         }
     }
 
-    /// Counts the work for the further locks of a hold that has ended, or of a waiter that was granted from a pool.
-    pub(super) fn count_freed_locks(&mut self, terms: Terms<'_>) {
-        self.dropped_bytes += terms.further().count() * DROPPED_LOCK_BYTES;
+    /// Counts the work for the further locks of a hold that has ended or was renewed, or of a waiter that was granted from a pool.
+    pub(super) fn count_further_locks(&mut self, terms: Terms<'_>) {
+        self.work_bytes += terms.further().count() * FURTHER_LOCK_BYTES;
     }
 
     /// Writes what the history needs to know of the end that follows: its time, and who has broken the hold.
@@ -504,35 +496,6 @@ impl<'a> RoundBuilder<'a> {
         }
         if let Some(key) = broken_by {
             self.entry.push(&Record::BrokenBy(key.clone()));
-        }
-    }
-
-    /// Replaces a hold with `asked`, moves its deadline to `asked.ttl` from now, and answers the request.
-    ///
-    /// The deadline never moves back: a hold that lasts longer already keeps its deadline and no shorter TTL, because the
-    /// request may be a delayed copy of an older one. The fence is claimed, because this is a second answer that
-    /// carries it.
-    pub(super) fn extend_hold(
-        &mut self,
-        request: &Request,
-        hold: &Hold,
-        asked: Hold,
-        key: Option<&KeyName>,
-        to_outcome: impl Fn(Grant) -> Outcome,
-    ) {
-        self.claim(hold.fence);
-        let waited_ms = self.waited_ms(request) - drift_of_wait_ms(self.waited_ms(request));
-        let deadline = self.now.lease_latest.plus_ms(asked.ttl.as_ms());
-        // A hold that was waited for lasts longer than its TTL, so it may outlast a longer TTL too.
-        let (ttl, deadline) =
-            if deadline > hold.deadline { (asked.ttl, deadline) } else { (hold.ttl.max(asked.ttl), hold.deadline) };
-        let extended = Hold { key: hold.key.as_ref().or(key).cloned(), ttl, deadline, ..asked };
-        let outcome = to_outcome(self.grant_of(&extended));
-        if extended == *hold {
-            self.answer(request.number, waited_ms, outcome);
-        } else {
-            self.answer_logged(request.number, waited_ms, outcome);
-            self.replace(hold, extended);
         }
     }
 

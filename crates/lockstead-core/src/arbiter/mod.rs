@@ -16,10 +16,12 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `decide.rs` | the phases of a round, the room in its entry, release, renew, break and expiry |
+//! | `decide.rs` | the phases of a round, the room in its entry, release, break and expiry |
+//! | `renew.rs` | a renewal, and its record |
 //! | `acquire.rs`, `refuse.rs` | an acquire's grant, and its refusals and limits |
 //! | `cancel.rs` | the end of an acquire by its request id, and the refusal of its late copies |
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
+//! | `claims.rs` | the claimed fences |
 //! | `pending.rs` | the pending requests, and their order |
 //! | `queue.rs` | the waiters and their indexes |
 //! | `view.rs`, `overlay.rs` | the table together with the entries in flight and the round's own records |
@@ -44,6 +46,7 @@
 
 mod acquire;
 mod cancel;
+mod claims;
 mod decide;
 mod jobs;
 mod overlay;
@@ -51,12 +54,13 @@ mod pass;
 mod pending;
 mod queue;
 mod refuse;
+mod renew;
 mod restate;
 mod serve;
 mod swap;
 mod view;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use crate::jobs::JOBS_MAX_DEFAULT;
 use crate::name::LockKey;
@@ -67,6 +71,7 @@ use crate::terms::Load;
 use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
 use cancel::CancelledIds;
+use claims::Claims;
 use decide::RoundBuilder;
 use overlay::{InFlight, Overlay};
 use pass::{Pass, Passes};
@@ -140,6 +145,8 @@ pub struct Round {
     pub expired: u64,
     /// How many live records the entry restates.
     pub restated: u64,
+    /// How many renewals the round decided, of owners and Redis clients too.
+    pub renewed: u64,
     /// The round's changes to the arbiter's memory, oldest first. [`Arbiter::take_back`] undoes them in reverse.
     undo: Vec<Undo>,
     /// The entry's changes to the table.
@@ -159,13 +166,13 @@ pub struct Decided {
 #[derive(Debug)]
 enum Undo {
     /// A request was removed from the pending requests.
-    Pending(Rank, Request),
+    Pending(Rank, Box<Request>),
     /// A pending request was moved back from this rank.
     PutOff(Rank, RequestNumber),
     /// The cycle of turns went on from here.
     Turn(u32),
     /// A waiter was added, changed, moved or removed.
-    Waiter { now_at: Option<QueuePosition>, before: Option<Waiter> },
+    Waiter { now_at: Option<QueuePosition>, before: Option<Box<Waiter>> },
     /// A fence was claimed.
     Claimed(Fence),
     /// A claim ended with its hold.
@@ -187,8 +194,10 @@ pub struct Arbiter {
     queues: Queues,
     passes: Passes,
     in_flight: InFlight,
+    /// The index of the last entry that the table is known to have applied.
+    applied_index: u64,
     /// The claimed fences: see invariant 4.
-    claims: HashSet<Fence>,
+    claims: Claims,
     cancelled_ids: CancelledIds,
     /// The locks whose queues must be served, each with the load that was freed since it was last served. A lock stays
     /// here after a round only during a hold-off, or if the entry was full.
@@ -213,7 +222,8 @@ impl Arbiter {
             queues: Queues::default(),
             passes: Passes::default(),
             in_flight: InFlight::default(),
-            claims: HashSet::new(),
+            applied_index: 0,
+            claims: Claims::default(),
             cancelled_ids: CancelledIds::default(),
             due_queues: BTreeMap::new(),
             freed_by_withdrawals: Vec::new(),
@@ -233,7 +243,7 @@ impl Arbiter {
     /// # Panics
     /// If a request with the same number is pending already.
     pub fn submit(&mut self, request: Request) {
-        self.pending.insert(Rank::of(&request), request);
+        self.pending.insert(Rank::of(&request), Box::new(request));
     }
 
     /// Withdraws a pending or waiting request. Unknown numbers are ignored. If the request shares a waiter with a
@@ -296,6 +306,7 @@ impl Arbiter {
 
     /// Notes that the table has applied the log up to `index`, so that the arbiter can forget those entries.
     pub fn applied(&mut self, index: u64) {
+        self.applied_index = index;
         self.in_flight.drop_applied(index);
     }
 
@@ -358,7 +369,7 @@ impl Arbiter {
     /// Whether an answer other than the first grant carried this fence, so that it is not given back.
     #[must_use]
     pub fn is_claimed(&self, fence: Fence) -> bool {
-        self.claims.contains(&fence)
+        self.claims.contains(fence)
     }
 
     fn withdraw(&mut self, number: RequestNumber) {
@@ -393,11 +404,11 @@ impl Arbiter {
                 // The waiter may be gone already, if its request was withdrawn after the round.
                 now_at.and_then(|position| self.queues.remove(position));
                 if let Some(waiter) = before {
-                    self.queues.insert(waiter);
+                    self.queues.insert(*waiter);
                 }
             }
             Undo::Claimed(fence) => {
-                self.claims.remove(&fence);
+                self.claims.remove(fence);
             }
             Undo::Unclaimed(fence) => {
                 self.claims.insert(fence);

@@ -8,8 +8,10 @@
 //! 1. During a term, only its arbiter changes the table's holds, keys and jobs.
 //! 2. An overlay is dropped only after the table has applied all its entries.
 
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
+
+use hashbrown::HashMap;
+use hashbrown::hash_map::Entry;
 
 use crate::jobs::Job;
 use crate::keys::Keys;
@@ -49,11 +51,21 @@ pub(super) struct Counts {
 /// The changes to one lock. Their size does not depend on how many holds the lock has.
 #[derive(Debug)]
 pub(super) struct LockChanges {
-    /// The holds that were written, and have not ended since.
+    /// The holds that were stated or renewed, and have not ended since. Each has its [`Written`] in the place of a log
+    /// index.
     pub(super) stated: Option<Holders>,
     ended: BTreeSet<Fence>,
     /// All holds of the lock and their permits, changed or not.
     pub(super) totals: Unshown,
+}
+
+/// The kind of record that has written a hold.
+#[derive(Clone, Copy)]
+pub(super) enum Written {
+    /// Only `Renew` records.
+    Renewed = 0,
+    /// At least one statement.
+    Stated = 1,
 }
 
 /// The overlays of the entries that are in the leader's log and not known to be applied.
@@ -88,6 +100,7 @@ impl Counts {
 impl Overlay {
     fn append(&mut self, later: Self) {
         let Self { locks, counts, keys, places_of_keys, jobs, job_keys, jobs_of_keys } = later;
+        self.locks.reserve(locks.len());
         for (lock, changes) in locks {
             match self.locks.entry(lock) {
                 Entry::Occupied(earlier) => earlier.into_mut().append(&changes),
@@ -118,11 +131,25 @@ impl LockChanges {
         self.ended.contains(&fence)
     }
 
-    pub(super) fn state(&mut self, hold: Hold) {
+    /// Whether the hold with this fence was stated or ended, so that its older statements don't count any more.
+    pub(super) fn restates(&self, fence: Fence) -> bool {
+        self.has_ended(fence) || self.written(fence) == Written::Stated as u64
+    }
+
+    pub(super) fn write(&mut self, hold: Hold, written: Written) {
+        self.put(hold, written as u64);
+    }
+
+    fn put(&mut self, hold: Hold, written: u64) {
+        let written = written.max(self.written(hold.fence));
         match &mut self.stated {
-            Some(stated) => drop(stated.put(hold, 0)),
-            none => *none = Some(Holders::new(hold, 0)),
+            Some(stated) => drop(stated.put(hold, written)),
+            none => *none = Some(Holders::new(hold, written)),
         }
+    }
+
+    fn written(&self, fence: Fence) -> u64 {
+        self.stated.as_ref().and_then(|stated| stated.stated(fence)).map_or(0, |(_, written)| written)
     }
 
     pub(super) fn end(&mut self, fence: Fence) {
@@ -134,8 +161,8 @@ impl LockChanges {
         for fence in &later.ended {
             self.end(*fence);
         }
-        for hold in later.stated.iter().flat_map(Holders::as_slice) {
-            self.state(hold.clone());
+        for (hold, written) in later.stated.iter().flat_map(Holders::all_stated) {
+            self.put(hold.clone(), written);
         }
         self.totals = later.totals;
     }

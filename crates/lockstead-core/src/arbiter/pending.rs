@@ -11,7 +11,9 @@
 //! 2. Holders can't starve the others: while both are pending, the others get a quarter of the turns.
 //! 3. Copies of one swap are decided in the order of their arrival. The node that settles a lost response relies on it.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
+
+use hashbrown::HashMap;
 
 use super::Undo;
 use super::decide::RoundBuilder;
@@ -38,8 +40,9 @@ pub(super) enum Rank {
 /// The pending requests.
 #[derive(Debug, Default)]
 pub(super) struct Pending {
-    requests: BTreeMap<Rank, Request>,
-    ranks: HashMap<RequestNumber, Rank>,
+    requests: BTreeMap<Rank, Box<Request>>,
+    /// The positions of the requests that don't go first. The other ranks follow from a request's number.
+    positions: HashMap<RequestNumber, QueuePosition>,
     /// How far the cycle of turns has come. It starts again whenever the holders or the others have no request.
     pub(super) turn: u32,
 }
@@ -65,14 +68,24 @@ impl Rank {
 impl Pending {
     /// # Panics
     /// If a request with the same number is pending already.
-    pub(super) fn insert(&mut self, rank: Rank, request: Request) {
-        let before = self.ranks.insert(request.number, rank);
-        assert!(before.is_none(), "invariant 1 of the arbiter: a request number was used twice");
-        self.requests.insert(rank, request);
+    pub(super) fn insert(&mut self, rank: Rank, request: Box<Request>) {
+        let mut is_new = true;
+        if let Rank::Other(position) = rank {
+            is_new = self.positions.insert(request.number, position).is_none();
+        }
+        is_new &= self.requests.insert(rank, request).is_none();
+        assert!(is_new, "invariant 1 of the arbiter: a request number was used twice");
     }
 
-    pub(super) fn remove(&mut self, number: RequestNumber) -> Option<Request> {
-        self.requests.remove(&self.ranks.remove(&number)?)
+    pub(super) fn remove(&mut self, number: RequestNumber) -> Option<Box<Request>> {
+        match self.positions.remove(&number) {
+            Some(position) => self.requests.remove(&Rank::Other(position)),
+            None => self.requests.remove(&Rank::Holder(number)).or_else(|| self.requests.remove(&Rank::Owner(number))),
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.requests.len()
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -80,28 +93,33 @@ impl Pending {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Rank, &Request)> {
-        self.requests.iter()
+        self.requests.iter().map(|(rank, request)| (rank, &**request))
     }
 
     fn first_other(&self) -> Option<Rank> {
+        if self.positions.is_empty() {
+            return None;
+        }
         self.requests.range(Rank::Other(QueuePosition::FIRST)..).next().map(|(rank, _)| *rank)
     }
 
     /// Takes the request whose turn it is.
-    fn pop(&mut self) -> Option<(Rank, Request)> {
+    fn pop(&mut self) -> Option<(Rank, Box<Request>)> {
         let first = *self.requests.first_key_value()?.0;
         let other = self.first_other().filter(|other| *other != first);
         let rank = other.filter(|_| self.turn >= HOLDERS_TURNS).unwrap_or(first);
         self.turn = if other.is_some() { (self.turn + 1) % TURNS } else { 0 };
-        let request = self.requests.remove(&rank)?;
-        self.ranks.remove(&request.number);
+        let request = if rank == first { self.requests.pop_first()?.1 } else { self.requests.remove(&rank)? };
+        if matches!(rank, Rank::Other(_)) {
+            self.positions.remove(&request.number);
+        }
         Some((rank, request))
     }
 }
 
 impl RoundBuilder<'_> {
     /// Takes the next request to decide.
-    pub(super) fn pop_pending(&mut self) -> Option<(Rank, Request)> {
+    pub(super) fn pop_pending(&mut self) -> Option<(Rank, Box<Request>)> {
         loop {
             let (rank, request) = self.arbiter.pending.pop()?;
             let Some(later) = self.put_off_to(rank, &request) else { return Some((rank, request)) };

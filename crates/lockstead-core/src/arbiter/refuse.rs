@@ -42,7 +42,7 @@ impl RoundBuilder<'_> {
         };
         if let Some(kept) = kept {
             self.arbiter.queues.insert(kept);
-            self.push_undo(Undo::Waiter { now_at: Some(waiter.position), before: Some(waiter.clone()) });
+            self.push_undo(Undo::Waiter { now_at: Some(waiter.position), before: Some(Box::new(waiter.clone())) });
         }
         self.answer(number, self.now.local.ms_since(waiting.arrived), outcome);
     }

@@ -20,8 +20,9 @@ impl RoundBuilder<'_> {
         let mut left_to_the_sweep = 0;
         let old = table.by_statement().take_while(|(stated_at, ..)| *stated_at <= restating.upto);
         for (_, lock, fence) in old {
-            // The table does not show yet that an entry in flight has written this hold.
-            let Some(hold) = self.view.hold(lock, fence).filter(|_| !self.view.is_in_flight(lock, fence)) else {
+            // The table does not show yet that an entry in flight has stated this hold. One that is only renewed in
+            // flight is not skipped: it might always be, and would then keep the whole log.
+            let Some(hold) = self.view.hold(lock, fence).filter(|_| !self.view.is_stated_in_flight(lock, fence)) else {
                 continue;
             };
             let bytes = self.filled_bytes() + usize::try_from(Record::restated_bytes(hold)).unwrap_or(usize::MAX);

@@ -245,10 +245,10 @@ impl RoundBuilder<'_> {
         if terms.is_pool {
             // The waiters behind it may fit now on the locks that it did not get.
             self.mark_due(terms, None);
-            self.count_freed_locks(terms);
+            self.count_further_locks(terms);
             self.pool_grants += 1;
         }
-        self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
+        self.push_undo(Undo::Waiter { now_at: None, before: Some(Box::new(waiter)) });
         true
     }
 
@@ -259,6 +259,6 @@ impl RoundBuilder<'_> {
             self.answer(waiting.number, self.now.local.ms_since(waiting.arrived), refusal.clone());
         }
         self.mark_due(waiter.acquire.terms(), waiter.acquire.owner.as_ref());
-        self.push_undo(Undo::Waiter { now_at: None, before: Some(waiter) });
+        self.push_undo(Undo::Waiter { now_at: None, before: Some(Box::new(waiter)) });
     }
 }

@@ -116,6 +116,7 @@ impl RoundBuilder<'_> {
                 let Hold { fence, token, acquired_at, .. } = before;
                 let hold = Hold { fence, token, acquired_at, ..self.redis_hold(swap, lock, (*ttl, labels), key) };
                 self.replace(&before, hold);
+                self.renewed += 1;
             }
             (Change::End, Some(before)) => self.end(&before, DropReason::Released),
             (Change::Retime(..) | Change::End, None) => unreachable!("the lock is open, as expected"),

@@ -1,7 +1,9 @@
 //! The table as one round sees it: the applied table, overlaid with the entries in flight and with the records that the
 //! round has written so far.
 
-use super::overlay::{Counts, InFlight, LockChanges, Overlay};
+use hashbrown::HashMap;
+
+use super::overlay::{Counts, InFlight, LockChanges, Overlay, Written};
 use crate::jobs::{Job, key_bytes};
 use crate::keys::{Key, Keys};
 use crate::name::{KeyName, LockKey};
@@ -31,10 +33,12 @@ pub(super) struct LockHolds<'a> {
 }
 
 impl<'a> View<'a> {
-    pub(super) fn new(table: &'a Table, in_flight: &'a InFlight) -> Self {
+    /// Makes a view with room for changes to this many locks.
+    pub(super) fn new(table: &'a Table, in_flight: &'a InFlight, locks: usize) -> Self {
         let in_flight = in_flight.overlays();
         let counts = in_flight.into_iter().flatten().find_map(|overlay| overlay.counts);
-        Self { table, in_flight, own: Overlay::default(), counts: counts.unwrap_or_else(|| Counts::of(table)) }
+        let own = Overlay { locks: HashMap::with_capacity(locks), ..Overlay::default() };
+        Self { table, in_flight, own, counts: counts.unwrap_or_else(|| Counts::of(table)) }
     }
 
     /// The round's own changes.
@@ -114,10 +118,10 @@ impl<'a> View<'a> {
         self.of(lock).each(|holders| holders.get(fence).into_iter()).next()
     }
 
-    /// Whether an entry in flight writes or ends this hold.
-    pub(super) fn is_in_flight(&self, lock: &LockKey, fence: Fence) -> bool {
+    /// Whether an entry in flight states or ends this hold. To renew it is neither.
+    pub(super) fn is_stated_in_flight(&self, lock: &LockKey, fence: Fence) -> bool {
         let mut changes = self.in_flight.into_iter().filter_map(|overlay| overlay?.locks.get(lock));
-        changes.any(|changes| changes.hides(fence))
+        changes.any(|changes| changes.restates(fence))
     }
 
     /// The highest fence granted.
@@ -145,7 +149,7 @@ impl<'a> View<'a> {
             let changes = self.changes_to(lock);
             changes.totals.holders += 1;
             changes.totals.permits += u64::from(hold.terms().share.permits());
-            changes.state(hold.clone());
+            changes.write(hold.clone(), Written::Stated);
         }
     }
 
@@ -158,8 +162,17 @@ impl<'a> View<'a> {
             self.count_for_key(hold, u64::saturating_add);
         }
         for lock in hold.terms().locks() {
-            self.changes_to(lock).state(hold.clone());
+            self.changes_to(lock).write(hold.clone(), Written::Stated);
         }
+    }
+
+    /// As [`View::replace`], for a `Renew` record: only the TTL and the deadline differ.
+    pub(super) fn retime(&mut self, before: &Hold, hold: Hold) {
+        self.counts.live_bytes = self.counts.live_bytes + hold.timing_bytes() - before.timing_bytes();
+        for lock in before.terms().further() {
+            self.changes_to(lock).write(hold.clone(), Written::Renewed);
+        }
+        self.changes_to(&before.lock).write(hold, Written::Renewed);
     }
 
     /// Removes a hold that is in view.

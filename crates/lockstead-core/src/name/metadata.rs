@@ -1,6 +1,6 @@
 //! The labels of a hold.
 //!
-//! Each renewal writes its hold's labels to the log again, and every node reads them. So they are kept in one block of
+//! Each statement of a hold has its labels, and every node reads them. So they are kept in one block of
 //! text, which can be walked without an allocation or a check of its UTF-8. The block has the number of labels, and then
 //! each key and each value behind its length in bytes. Each of these numbers is the code point of one character.
 
@@ -16,7 +16,7 @@ use super::{METADATA_BYTES_MAX, NameError};
 /// Labels that a caller hangs on a hold, sorted by key: at most 4 KiB of keys and values together.
 ///
 /// Even a thousand short ones take no more memory than they take in the log, and none take no memory.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct Metadata(Option<Arc<str>>);
 
 impl Metadata {

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::name::{OwnerName, RequestId};
 use crate::record::Hold;
 use crate::shown::{HolderView, MayRead, Unshown, show_holds};
-use crate::units::{Fence, LeaseTime};
+use crate::units::{Fence, LeaseTime, Ttl};
 
 /// The live holds of one lock: at least one.
 #[derive(Clone, Debug)]
@@ -173,6 +173,26 @@ impl Holders {
                 before
             }
         }
+    }
+
+    /// Sets the TTL and the deadline of a hold, and returns it.
+    pub(crate) fn retime(&mut self, fence: Fence, ttl: Ttl, deadline: LeaseTime) -> Option<&Hold> {
+        let hold = match &mut self.0 {
+            Stored::One(hold, _) => Some(hold).filter(|hold| hold.fence == fence)?,
+            Stored::Indexed(indexed) => {
+                let hold = &mut indexed.holds[indexed.by_fence.get(&fence)?.0];
+                indexed.index.remove(&(Lookup::Deadline(hold.deadline), fence));
+                indexed.index.insert((Lookup::Deadline(deadline), fence));
+                hold
+            }
+        };
+        (hold.ttl, hold.deadline) = (ttl, deadline);
+        Some(hold)
+    }
+
+    /// All holds, each with the index at which it was stated.
+    pub(crate) fn all_stated(&self) -> impl Iterator<Item = (&Hold, u64)> {
+        self.as_slice().iter().filter_map(|hold| self.stated(hold.fence))
     }
 
     /// Takes a hold out of `holders`, which is `None` after the last. Gives it, and when it was stated.

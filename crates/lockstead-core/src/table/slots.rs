@@ -28,8 +28,6 @@ pub(super) struct Slots {
 }
 
 impl Slot {
-    pub(super) const FIRST: Self = Self(0);
-
     fn at(self) -> usize {
         self.0 as usize
     }
@@ -39,6 +37,10 @@ impl Slots {
     /// The holds of a lock.
     pub(super) fn of(&self, slot: Slot) -> &Holders {
         self.slots[slot.at()].as_ref().expect("orders and names point only to locks with holds")
+    }
+
+    pub(super) fn of_mut(&mut self, slot: Slot) -> &mut Holders {
+        self.slots[slot.at()].as_mut().expect("orders and names point only to locks with holds")
     }
 
     /// Makes room for a lock, with its first hold.
@@ -91,7 +93,7 @@ pub(super) enum Left {
 }
 
 /// The capacity to shrink to, if less than an eighth of it is used: seldom enough to cost nothing.
-fn shrunk(len: usize, capacity: usize) -> Option<usize> {
+pub(super) fn shrunk(len: usize, capacity: usize) -> Option<usize> {
     (capacity > CAPACITY_KEPT && len < capacity / 8).then_some(capacity / 4)
 }
 

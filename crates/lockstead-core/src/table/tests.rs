@@ -35,6 +35,12 @@ fn drop_of(name: &str, fence: u64) -> Record {
     Record::Drop { lock: lock(name), fence: Fence(fence), reason: DropReason::Released }
 }
 
+/// The renewal that gives a hold the TTL and the deadline of [`hold`].
+fn renewal(fence: u64, deadline: u64) -> Record {
+    let Hold { fence, ttl, deadline, .. } = hold("any", fence, deadline);
+    Record::Renew { fence, ttl, deadline }
+}
+
 /// Applies each batch (time, records) in term 1 at indexes from 1.
 fn table_of(batches: Vec<(u64, Vec<Record>)>) -> Table {
     let mut table = Table::default();
@@ -79,6 +85,49 @@ fn a_hold_stated_again_is_replaced_whole_and_counted_once() {
         assert_eq!(table.stated_at(&lock("L"), Fence(1)), Some(2));
         assert_eq!(table.by_statement().collect::<Vec<_>>(), [(2, &lock("L"), Fence(1))]);
     }
+}
+
+#[test]
+fn a_renewal_changes_the_times_of_its_hold_on_all_its_locks_and_is_no_statement() {
+    let shared = |name, fence, deadline| Hold { mode: Mode::Shared, ..hold(name, fence, deadline) };
+    let pair =
+        |deadline| Hold { extent: Extent::new(crate::Share::SHARED, vec![lock("L")]), ..shared("K", 1, deadline) };
+    let grants = |deadline| vec![Record::Hold(pair(deadline)), Record::Hold(shared("L", 2, 30))];
+    let table = table_of(vec![(1, grants(20)), (1, vec![renewal(1, 70_000)])]);
+    let granted_so = table_of(vec![(1, grants(70_000))]);
+    assert_eq!(table, granted_so);
+    assert_eq!((table.snapshot_index(2), table.live_bytes()), (0, granted_so.live_bytes()));
+    assert_eq!(table.expired(LeaseTime(69_999)).collect::<Vec<_>>(), [(&lock("L"), Fence(2))]);
+    assert!(table.holders(&lock("L")).unwrap().expired(LeaseTime(69_999)).eq([&shared("L", 2, 30)]));
+}
+
+#[test]
+fn a_renewal_of_an_absent_hold_or_of_a_cooldown_only_raises_the_longest_ttl() {
+    let cooldown = Hold { cooldown: Some(Cooldown::Expired.into()), ..hold("L", 1, 20) };
+    let mut table = table_of(vec![(1, vec![Record::Hold(cooldown.clone())])]);
+    let records = vec![renewal(1, 500), renewal(2, 900)];
+    let bytes = Batch { term: 1, time: LeaseTime(2), records }.encode();
+    table.apply_with_events(2, 1, &bytes, &mut |_, event| panic!("{event:?}")).unwrap();
+    assert!(table.all_holds().eq([&cooldown]));
+    assert_eq!((table.residue().ttl_max_ms, table.last_fence()), (1_000, Fence(1)));
+}
+
+#[test]
+fn a_renewal_makes_the_event_that_its_whole_hold_would() {
+    let request_id = crate::RequestId::parse(&"r".repeat(16)).ok();
+    let labelled = |deadline| Hold {
+        owner: OwnerName::parse("me").ok(),
+        request_id: request_id.clone(),
+        metadata: Metadata::parse(vec![("k".to_owned(), "v".to_owned())]).unwrap(),
+        ..hold("L", 1, deadline)
+    };
+    let [small, whole] = [renewal(1, 50), Record::Hold(labelled(50))].map(|record| {
+        let (mut table, mut events) = (table_of(vec![(1, vec![Record::Hold(labelled(20))])]), Vec::new());
+        let bytes = Batch { term: 1, time: LeaseTime(2), records: vec![record] }.encode();
+        table.apply_with_events(2, 1, &bytes, &mut |_, event| events.push(event)).unwrap();
+        events
+    });
+    assert_eq!((small.len(), small), (1, whole));
 }
 
 #[test]
@@ -214,9 +263,10 @@ type History = Vec<(u64, Batch)>;
 
 fn record() -> impl Strategy<Value = Record> {
     let name = prop::sample::select(&["K", "L", "M"][..]);
-    (name, 1_u64..6, 0_u64..50, 0_u8..6).prop_map(|(name, fence, deadline, kind)| match kind {
+    (name, 1_u64..6, 0_u64..50, 0_u8..8).prop_map(|(name, fence, deadline, kind)| match kind {
         0..=1 => Record::Hold(hold(name, fence, deadline)),
         2 => Record::Restate(Live::Hold(hold(name, fence, deadline))),
+        3..=4 => renewal(fence, 100 * deadline),
         _ => drop_of(name, fence),
     })
 }
@@ -271,11 +321,11 @@ proptest! {
         replay(&mut table, &history, 1, history.len() as u64);
         let mut deadlines: Vec<_> = table.all_holds().map(|hold| (hold.deadline, hold.fence, hold.lock.clone())).collect();
         deadlines.sort();
-        let ordered = table.deadlines.iter().map(|(deadline, fence, slot)| (*deadline, *fence, table.hold_at(*slot, *fence).lock.clone()));
-        let mut ordered: Vec<_> = ordered.collect();
+        let ordered = table.deadlines.iter().map(|(deadline, fence)| (*deadline, *fence, table.hold_of(*fence).lock.clone()));
+        prop_assert_eq!(deadlines, ordered.collect::<Vec<_>>());
         // Histories of this test grant one fence in several locks, which no arbiter does.
-        ordered.sort();
-        prop_assert_eq!(deadlines, ordered);
+        prop_assert_eq!(table.locks("", "").map(|(lock, _)| table.holds(lock).len()).sum::<usize>(), table.live_records());
+        prop_assert_eq!(table.all_holds().map(Record::restated_bytes).sum::<u64>(), table.live_bytes());
         let oldest = table.all_holds().filter_map(|hold| table.stated_at(&hold.lock, hold.fence)).min();
         prop_assert_eq!(oldest.map_or(99, |stated_at| stated_at - 1), table.snapshot_index(99));
     }

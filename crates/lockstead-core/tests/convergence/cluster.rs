@@ -88,7 +88,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(owned, ttl_ms, wait_ms, labelled)| Ask::Acquire { owned, ttl_ms, wait_ms, labelled }),
         1 => any::<bool>().prop_map(|holder_is_dead| Ask::Break { holder_is_dead }),
         2 => Just(Ask::Release),
-        1 => (100_i64..3_000).prop_map(|ttl_ms| Ask::Renew { ttl_ms }),
+        3 => (100_i64..3_000).prop_map(|ttl_ms| Ask::Renew { ttl_ms }),
     ];
     let replica = 0..REPLICAS;
     prop_oneof![
@@ -135,7 +135,7 @@ impl Cluster {
         let mut cluster = Self {
             reading,
             entries: Vec::new(),
-            exact: vec![State::default()],
+            exact: vec![State::first()],
             replicas: (1..).take(REPLICAS).map(|id| Replica::empty(reading, id)).collect(),
             leader: 0,
             term: 0,

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use lockstead_core::{Batch, BatchEncoder, Fence, Hold, LeaseTime, Live, LockKey, NodeId, Record, Residue, Table};
+use lockstead_core::{
+    Batch, BatchEncoder, Fence, Hold, LeaseTime, Level, Live, LockKey, NodeId, Record, Residue, Table,
+};
 
 /// A committed log entry.
 #[derive(Clone, Debug)]
@@ -48,6 +50,11 @@ impl State {
         }
     }
 
+    /// The state before the first entry.
+    pub(crate) fn first() -> Self {
+        Self::of(&first_table(), 0)
+    }
+
     pub(crate) fn after(&self, index: u64, entry: &Entry) -> Self {
         let mut next = self.clone();
         match &entry.payload {
@@ -76,16 +83,22 @@ impl State {
                     self.residue.delay_max_ms = self.residue.delay_max_ms.max(hold.delay_ms);
                     self.holds.insert((hold.lock.clone(), hold.fence), (hold, index));
                 }
+                Record::Renew { fence, ttl, deadline } => {
+                    self.residue.ttl_max_ms = self.residue.ttl_max_ms.max(ttl.as_ms());
+                    let (hold, _) = self.holds.values_mut().find(|(hold, _)| hold.fence == fence).expect("it is live");
+                    assert!(hold.cooldown.is_none(), "a cooldown was renewed");
+                    (hold.ttl, hold.deadline) = (ttl, deadline);
+                }
                 Record::Drop { lock, fence, .. } => {
                     self.holds.remove(&(lock, fence));
                 }
+                Record::EndTime(_) => {}
                 Record::Key(_)
                 | Record::Job(_)
                 | Record::ForgetJob(_)
                 | Record::JobKey(..)
                 | Record::NotedJob(_)
                 | Record::ExtendedJob(_)
-                | Record::EndTime(_)
                 | Record::BrokenBy(_)
                 | Record::EndedBy(_) => {
                     unreachable!("nobody makes keys here")
@@ -93,6 +106,11 @@ impl State {
             }
         }
     }
+}
+
+/// The table of a new cluster.
+pub(crate) fn first_table() -> Table {
+    Table::from_residue(&Residue { level: Level::NEWEST, ..Residue::default() })
 }
 
 fn restated_bytes(hold: &Hold) -> u64 {

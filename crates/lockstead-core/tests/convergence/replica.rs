@@ -1,8 +1,8 @@
 //! One replica: a table in memory, a snapshot and a part of the log on disk. How it reads the rules is a parameter.
 
-use lockstead_core::{Batch, DropReason, LeaseTime, NodeId, Record, Residue, Table};
+use lockstead_core::{Batch, DropReason, Hold, LeaseTime, NodeId, Record, Residue, Table};
 
-use crate::model::{Entry, Payload, State};
+use crate::model::{Entry, Payload, State, first_table};
 
 /// How a replica reads the rules of snapshots and replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,10 +42,14 @@ pub(crate) enum Reading {
     VoidMovesTime,
     /// Applying a batch ends the holds past their deadline.
     ApplyExpires,
+    /// A renewal counts as a statement of its hold.
+    RenewalIsStatement,
+    /// Renewals are skipped while the table is incomplete.
+    ReplaySkipsRenewals,
 }
 
 impl Reading {
-    pub(crate) const WRONG: [Self; 16] = [
+    pub(crate) const WRONG: [Self; 18] = [
         Self::LabelIsLastApplied,
         Self::LabelIsOldestStatement,
         Self::BuiltAtIsLabel,
@@ -62,6 +66,8 @@ impl Reading {
         Self::VoidIsApplied,
         Self::VoidMovesTime,
         Self::ApplyExpires,
+        Self::RenewalIsStatement,
+        Self::ReplaySkipsRenewals,
     ];
 }
 
@@ -92,7 +98,7 @@ pub(crate) struct Replica {
 
 impl Replica {
     pub(crate) fn empty(reading: Reading, id: NodeId) -> Self {
-        let table = Table::default();
+        let table = first_table();
         Self { reading, id, table, applied: 0, built_at: 0, counted: 0, snapshot: None, purged: 0, logged: 0 }
     }
 
@@ -229,6 +235,18 @@ impl Replica {
                 }
                 _ => true,
             }),
+            Reading::ReplaySkipsRenewals if index <= self.built_at => {
+                batch.records.retain(|record| !matches!(record, Record::Renew { .. }));
+            }
+            Reading::RenewalIsStatement => {
+                for record in &mut batch.records {
+                    if let Record::Renew { fence, ttl, deadline } = *record
+                        && let Some(hold) = table.all_holds().find(|hold| hold.fence == fence)
+                    {
+                        *record = Record::Hold(Hold { ttl, deadline, ..hold.clone() });
+                    }
+                }
+            }
             Reading::TimeMustRise if batch.time < table.time() => return,
             Reading::VoidIsApplied => batch.term = term,
             Reading::VoidMovesTime if batch.term != term => batch = Batch { term, records: Vec::new(), ..batch },

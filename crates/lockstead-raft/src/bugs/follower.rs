@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_core::{Batch, DropReason, Fence, Live, LockKey, Record, Table};
+use lockstead_core::{Batch, DropReason, Fence, Hold, LeaseTime, Live, Record, Table};
 use openraft::EntryPayload;
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
@@ -106,22 +106,20 @@ pub(super) async fn keep_expiring(node: Arc<Node>) {
     }
 }
 
-/// For each hold, the log index of its newest record and the moment at which this node first saw that record.
+/// For each hold, its deadline and the moment at which this node first saw that.
 #[derive(Default)]
-struct OwnClock(BTreeMap<(LockKey, Fence), (u64, Instant)>);
+struct OwnClock(BTreeMap<Fence, (LeaseTime, Instant)>);
 
 impl OwnClock {
     /// Ends the holds whose TTL has passed on this clock, without a log entry.
     fn end_holds(&mut self, table: &mut Table, now: Instant) {
         let (before, mut records) = (std::mem::take(&mut self.0), Vec::new());
-        for (stated_at, lock, fence) in table.by_statement() {
-            let key = (lock.clone(), fence);
-            let since = before.get(&key).filter(|(index, _)| *index == stated_at).map_or(now, |(_, since)| *since);
-            let passed_ms = ((now - since) * OWN_CLOCK_RATE).as_millis();
-            if table.holds(lock).iter().any(|hold| hold.fence == fence && passed_ms >= u128::from(hold.ttl.as_ms())) {
+        for &Hold { ref lock, fence, ttl, deadline, .. } in table.all_holds() {
+            let since = before.get(&fence).filter(|(seen, _)| *seen == deadline).map_or(now, |(_, since)| *since);
+            if ((now - since) * OWN_CLOCK_RATE).as_millis() >= u128::from(ttl.as_ms()) {
                 records.push(Record::Drop { lock: lock.clone(), fence, reason: DropReason::Expired });
             }
-            self.0.insert(key, (stated_at, since));
+            self.0.insert(fence, (deadline, since));
         }
         let (term, time) = (0, table.time());
         table.apply(0, term, Batch { term, time, records });
@@ -130,7 +128,7 @@ impl OwnClock {
 
 #[cfg(test)]
 mod tests {
-    use lockstead_core::{Extent, Hold, LeaseTime, LockName, Metadata, Mode, RequestId, Token, Ttl, WallTime};
+    use lockstead_core::{Extent, LockKey, LockName, Metadata, Mode, RequestId, Token, Ttl, WallTime};
 
     use super::*;
 
@@ -159,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fast_clock_ends_a_hold_at_half_its_ttl_unless_it_is_stated_again() {
+    fn a_fast_clock_ends_a_hold_at_half_its_ttl_unless_it_is_renewed() {
         let (mut table, mut clock, start) = (Table::default(), OwnClock::default(), Instant::now());
         let mut live_at = |table: &mut Table, ms| {
             clock.end_holds(table, start + Duration::from_millis(ms));
@@ -168,7 +166,8 @@ mod tests {
         table.apply(1, 1, batch());
         assert_eq!(live_at(&mut table, 0), 1);
         assert_eq!(live_at(&mut table, 14_999), 1);
-        table.apply(2, 1, batch());
+        let renewal = Record::Renew { fence: Fence(1), ttl: Ttl::DEFAULT, deadline: LeaseTime(45_000) };
+        table.apply(2, 1, Batch { records: vec![renewal], ..batch() });
         assert_eq!(live_at(&mut table, 15_000), 1);
         assert_eq!(live_at(&mut table, 29_999), 1);
         assert_eq!(live_at(&mut table, 30_000), 0);

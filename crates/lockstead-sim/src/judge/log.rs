@@ -80,6 +80,8 @@ impl Judge {
         let part =
             if table.live_records() != holds.len() || table.all_holds().any(|it| holds.get(&it.fence) != Some(it)) {
                 "holds"
+            } else if table.oldest_statement() != self.log.stated_at.values().min().copied() {
+                "snapshot index"
             } else if !self.jobs.are(table.jobs()) {
                 "jobs"
             } else if found != (Residue { keys, jobs, level: found.level, ..self.log.residue.clone() }) {
@@ -101,9 +103,24 @@ impl Judge {
         let mut revoked = Vec::new();
         for record in batch.records {
             match record {
-                Record::Hold(hold) => self.state(index, &hold, &revoked),
+                Record::Hold(hold) => {
+                    self.log.stated_at.insert(hold.fence, index);
+                    self.state(index, &hold, &revoked);
+                }
+                Record::Renew { fence, ttl, deadline } => {
+                    count(Rare::SmallRenewal);
+                    match self.log.holds.get(&fence).filter(|hold| hold.cooldown.is_none()) {
+                        Some(hold) => self.state(index, &Hold { ttl, deadline, ..hold.clone() }, &revoked),
+                        None => fail(
+                            Rule::Agreement,
+                            None,
+                            format!("entry {index} renews {}, which nobody holds", short(fence)),
+                        ),
+                    }
+                }
                 Record::Restate(Live::Hold(hold)) => {
                     count(Rare::Restate);
+                    self.log.stated_at.insert(hold.fence, index);
                     if self.log.holds.get(&hold.fence) != Some(&hold) {
                         let text = format!("entry {index} restates a hold that does not match the log");
                         fail(Rule::Agreement, Some(&hold.lock), text);
@@ -184,6 +201,7 @@ impl Judge {
         let Some(hold) = self.log.holds.remove(&fence) else {
             return fail(Rule::Agreement, None, format!("entry {index} ends {}, which nobody holds", short(fence)));
         };
+        self.log.stated_at.remove(&fence);
         describe(index, &hold, &format!("ends: {reason:?}"));
         self.note_totals(index, &hold);
         self.note_holders(index, &hold);

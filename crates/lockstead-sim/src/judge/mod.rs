@@ -89,6 +89,8 @@ struct Log {
     residue: Residue,
     /// The holds and cooldowns after the last record.
     holds: BTreeMap<Fence, Hold>,
+    /// The index of the newest statement of each of them.
+    stated_at: BTreeMap<Fence, u64>,
     /// The share of each hold that ever was.
     shares: BTreeMap<Fence, Share>,
     /// The holds that were ever marked as done.

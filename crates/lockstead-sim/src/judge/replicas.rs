@@ -100,7 +100,8 @@ impl Judge {
 /// The part in which two tables differ.
 fn difference(table: &Table, other: &Table) -> Option<&'static str> {
     let same = [
-        (table.all_holds().eq(other.all_holds()) && table.by_statement().eq(other.by_statement()), "holds"),
+        (table.all_holds().eq(other.all_holds()), "holds"),
+        (table.by_statement().eq(other.by_statement()), "statements, which set the snapshot index"),
         (table.places() == other.places() && table.live_bytes() == other.live_bytes(), "totals"),
         (table.residue() == other.residue(), "residue"),
     ];

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use lockstead_api::SnapshotAnswer;
 use lockstead_raft::{SnapshotError, sim};
 
@@ -51,6 +52,28 @@ fn a_follower_that_lagged_behind_the_purge_gets_the_snapshot_and_the_tail() {
         assert_eq!(holders, Some(Ok(0)));
         for held in &held {
             stage.renew_through(&[lagging], held, 10_000).await;
+        }
+    });
+}
+
+#[test]
+fn locks_that_are_always_being_renewed_keep_the_log_short_and_outlive_a_restart_of_all_nodes() {
+    let short_log = Plan { snapshot_bytes: 1_024, snapshot_entries: 8, tail_bytes_max: 4_096, ..Plan::plain(3) };
+    play(Plan { latency_ms: 15, ..short_log }, async |stage| {
+        let (leader, held) = (stage.leader(), take_many(&stage, 1, 2).await);
+        // The renewals of each lock overlap, so that one is in flight at every round.
+        let keep_renewing = async |number: usize| {
+            sleep_ms(4 * number as u64).await;
+            for _ in 0..60 {
+                stage.renew(leader, &held[number % 2]).await;
+                let view = stage.view(leader);
+                assert!(view.applied - view.snapshot.map_or(0, |it| it.index) < 150, "{view:?}");
+            }
+        };
+        join_all((0..10).map(keep_renewing)).await;
+        stage.heal(stage.kill(&[1, 2, 3]));
+        for held in &held {
+            stage.renew_through(&[1, 2, 3], held, 10_000).await;
         }
     });
 }

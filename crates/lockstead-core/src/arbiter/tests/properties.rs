@@ -104,6 +104,19 @@ impl Model {
     }
 
     fn take(&mut self, now: LeaseTime, record: Record) {
+        // A `Renew` record has to obey the same rules as the whole hold that it stands for.
+        let record = match record {
+            Record::Renew { fence, ttl, deadline } => {
+                let hold = self.holds.values().find(|hold| hold.fence == fence).expect("a renewal of nothing");
+                assert!(hold.cooldown.is_none(), "a cooldown was renewed");
+                Record::Hold(Hold { ttl, deadline, ..hold.clone() })
+            }
+            // The rules for jobs know the records of level 2.
+            Record::NotedJob(parts) => Record::Job(Box::new(Job { notes: parts.1, ..parts.0 })),
+            Record::ExtendedJob(parts) => Record::Job(Box::new(Job::from_parts(parts.0, parts.1, parts.2))),
+            Record::EndTime(_) | Record::BrokenBy(_) | Record::EndedBy(_) => return,
+            other => other,
+        };
         let is_of_swap = self.swaps.take(now, &record, &self.holds);
         self.jobs.take(now, &record, &self.holds);
         match record {
@@ -143,9 +156,8 @@ impl Model {
             | Record::ExtendedJob(_)
             | Record::EndTime(_)
             | Record::BrokenBy(_)
-            | Record::EndedBy(_) => {
-                unreachable!("it needs level 3")
-            }
+            | Record::EndedBy(_)
+            | Record::Renew { .. } => unreachable!("it was replaced above"),
             Record::Key(_) => unreachable!("nobody makes keys here"),
             Record::Restate(Live::Hold(hold)) => {
                 assert!(now < hold.deadline, "an expired hold was restated");
@@ -281,7 +293,8 @@ impl World {
             assert!(stated_at <= restating.unwrap().upto && stated_at >= newest_restated);
             newest_restated = stated_at;
         }
-        let is_held = |record: &&Record| matches!(record, Record::Hold(hold) if hold.cooldown.is_none());
+        let is_held =
+            |record: &&Record| matches!(record, Record::Hold(Hold { cooldown: None, .. }) | Record::Renew { .. });
         let head = records.iter().take_while(|record| !is_held(record));
         assert_eq!(head.filter(is_restate).count() as u64, round.restated, "a restatement after a grant or renewal");
     }
@@ -349,7 +362,7 @@ impl World {
 fn memory(arbiter: &Arbiter) -> String {
     let queues: Vec<_> =
         LOCKS.map(lock_key).iter().flat_map(|lock| arbiter.queues.in_order(lock)).map(|w| format!("{w:?}")).collect();
-    let claims: BTreeSet<_> = arbiter.claims.iter().collect();
+    let claims: Vec<_> = (0..256).filter(|fence| arbiter.is_claimed(Fence(*fence))).collect();
     let pending = (arbiter.pending.iter().collect::<Vec<_>>(), arbiter.pending.turn);
     let gauges = (arbiter.waiting(), arbiter.next_wait_end());
     let due: BTreeSet<_> = arbiter
@@ -376,7 +389,7 @@ fn limits() -> impl Strategy<Value = Limits> {
 
 /// A cluster of level 1 refuses swaps and jobs, and writes its log in the older format.
 fn level() -> impl Strategy<Value = Level> {
-    prop_oneof![3 => Just(Level::TWO), 1 => Just(Level::ONE)]
+    prop_oneof![2 => Just(Level::NEWEST), 1 => Just(Level::TWO), 1 => Just(Level::ONE)]
 }
 
 #[test]
