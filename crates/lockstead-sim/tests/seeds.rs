@@ -116,4 +116,5 @@ finds! {
     a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" breaks Agreement,
     a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" breaks Terms,
     a_cancel_that_ends_the_kept_hold_is_found: "cancel-ends-kept" breaks NoEarlyEnd,
+    a_renewal_that_moves_the_snapshot_index_is_found: "renewal-moves-snapshot" breaks Agreement,
 }

@@ -53,9 +53,11 @@ pub(crate) enum Bug {
     CancelEndsKept,
     /// The leader doesn't keep the position of a waiter between two polls.
     PollLosesPlace,
+    /// A renewal counts as a statement of its hold, so the snapshot index passes the record that a replay needs.
+    RenewalMovesSnapshot,
 }
 
-pub(crate) const NAMED: [(&str, Bug); 23] = [
+pub(crate) const NAMED: [(&str, Bug); 24] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -79,6 +81,7 @@ pub(crate) const NAMED: [(&str, Bug); 23] = [
     ("retry-takes-second", Bug::RetryTakesSecond),
     ("cancel-ends-kept", Bug::CancelEndsKept),
     ("poll-loses-place", Bug::PollLosesPlace),
+    ("renewal-moves-snapshot", Bug::RenewalMovesSnapshot),
 ];
 
 impl Bug {

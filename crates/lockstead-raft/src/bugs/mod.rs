@@ -8,6 +8,7 @@ mod kind;
 mod leader;
 mod log;
 mod queue;
+mod snapshot;
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub(crate) use self::kind::{Bug, NAMED, parse};
 use self::leader::FaultyQuorum;
 use self::log::{EarlyAck, NoSync};
 use self::queue::Relay;
+use self::snapshot::keep_stating_renewals;
 use crate::consensus::RaftHandle;
 use crate::host::Host;
 use crate::leader::{LeaderQueue, Quorum};
@@ -59,8 +61,10 @@ impl Bug {
     }
 
     pub(crate) fn wrap_follower(self, real: RaftHandle, node: &Arc<Node>) -> FaultyPort {
-        if self == Self::FollowerExpires {
-            node.spawn(keep_expiring(node.clone()));
+        match self {
+            Self::FollowerExpires => node.spawn(keep_expiring(node.clone())),
+            Self::RenewalMovesSnapshot => node.spawn(keep_stating_renewals(node.clone())),
+            _ => {}
         }
         FaultyPort { bug: self, real, started: Instant::now() }
     }
