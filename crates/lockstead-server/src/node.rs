@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use lockstead_api::{
     ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, REQUEST_GRACE_MS,
     SnapshotAnswer, UnhealthyMember, UpgradeAnswer,
@@ -34,6 +35,16 @@ pub trait Locks: Clone + Send + Sync + 'static {
         time_left: Duration,
     ) -> impl Future<Output = Result<Undelivered<'_>, SubmitError>> + Send {
         async move { self.submit(by, op, time_left).await.map(Undelivered::from) }
+    }
+
+    /// As [`Replica::submit_batch`]. By default each request travels alone.
+    fn submit_batch(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> impl Future<Output = Vec<Result<Undelivered<'_>, SubmitError>>> + Send {
+        join_all(ops.into_iter().map(move |op| self.submit_undelivered(by.clone(), op, time_left)))
     }
 
     /// As [`Replica::read_now`].
@@ -204,6 +215,15 @@ impl Locks for Arc<Replica> {
         time_left: Duration,
     ) -> impl Future<Output = Result<Undelivered<'_>, SubmitError>> + Send {
         Replica::submit_undelivered(self, by, op, time_left)
+    }
+
+    fn submit_batch(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> impl Future<Output = Vec<Result<Undelivered<'_>, SubmitError>>> + Send {
+        Replica::submit_batch(self, by, ops, time_left)
     }
 
     fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {

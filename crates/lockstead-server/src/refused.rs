@@ -3,24 +3,25 @@
 use lockstead_api::{ErrorBody, ErrorCode, MemberError, Refusal};
 use lockstead_raft::SubmitError;
 
-/// An error of the API. It wraps [`Refusal`], so that this crate can implement conversions for it.
-pub(crate) struct Refused(Refusal);
+/// An error of the API. It wraps [`Refusal`], so that this crate can implement conversions for it. The box
+/// keeps results small, of which a batch moves hundreds.
+pub(crate) struct Refused(Box<Refusal>);
 
 impl From<ErrorBody> for Refused {
     fn from(body: ErrorBody) -> Self {
-        Self(body.into())
+        Self(Box::new(body.into()))
     }
 }
 
 impl From<Refusal> for Refused {
     fn from(refusal: Refusal) -> Self {
-        Self(refusal)
+        Self(Box::new(refusal))
     }
 }
 
 impl From<Refused> for Refusal {
     fn from(refused: Refused) -> Self {
-        refused.0
+        *refused.0
     }
 }
 

@@ -40,9 +40,10 @@ pub(crate) enum Rare {
     PollsJudged,
     CommonFault,
     SmallRenewal,
+    SeveralTogether,
 }
 
-const NAMED: [(Rare, &str); 35] = [
+const NAMED: [(Rare, &str); 36] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -78,6 +79,7 @@ const NAMED: [(Rare, &str); 35] = [
     (Rare::PollsJudged, "a grant whose place was checked across polls"),
     (Rare::CommonFault, "grants while all new connections fail"),
     (Rare::SmallRenewal, "a small record for a renewal"),
+    (Rare::SeveralTogether, "several grants in one batch of requests"),
 ];
 
 /// How often each rare path was reached.

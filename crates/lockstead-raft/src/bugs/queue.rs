@@ -42,7 +42,10 @@ impl Relay {
             tokio::select! {
                 () = queue.requests.closed() => return,
                 // A request that is dropped tells its caller that the term is over.
-                Some(request) = inbox.requests.recv() => drop(queue.requests.send(self.tamper(request, queue)).await),
+                Some(requests) = inbox.requests.recv() => {
+                    let tampered = requests.into_iter().map(|request| self.tamper(request, queue)).collect();
+                    drop(queue.requests.send(tampered).await);
+                }
                 Some(note) = inbox.notes.recv() => match (self.bug, note) {
                     (Bug::DeadWaiterGranted, Note::Withdrawn(_) | Note::GiveBack(_)) => {}
                     (Bug::WithdrawnProposed, note @ Note::Withdrawn(_)) => {
@@ -91,13 +94,18 @@ impl Relay {
 
     /// Puts a caller that never leaves in the place of the real one, so that the leader task gives no grant back.
     fn detach(&self, request: QueuedRequest, queue: &LeaderQueue) -> QueuedRequest {
-        let (sender, mut receiver) = pair(request.number, None, queue.notes.clone());
-        let caller = request.sender;
+        let (mut senders, receiver) = pair(request.number, vec![None], queue.notes.clone());
+        let (sender, caller) = (senders.next().expect("one for each request"), request.sender);
         // A caller that can still withdraw is told that nothing was changed. That lie belongs to one of the bugs only.
         if caller.is_withdrawn() || (self.bug == Bug::DeadWaiterGranted && !caller.mark_logged()) {
             receiver.withdraw();
         }
-        self.node.spawn(async move { drop(caller.deliver(receiver.answer().await)) });
+        self.node.spawn(async move {
+            receiver.until_answered().await;
+            if let Some(delivery) = receiver.into_answers().pop().flatten() {
+                drop(caller.deliver(delivery));
+            }
+        });
         QueuedRequest { sender, ..request }
     }
 }

@@ -7,7 +7,7 @@ use lockstead_core::Limits;
 /// The bounds of one replica. None of them is part of a format, so the nodes of a cluster may differ in them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// The most requests in the leader task's queue. Further callers wait for a slot.
+    /// The most requests or batches of them in the leader task's queue. Further callers wait for a slot.
     pub queued_requests: usize,
     /// About the number of requests that fill an entry.
     pub round_requests: usize,

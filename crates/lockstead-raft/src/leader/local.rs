@@ -10,7 +10,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use super::queue::{AnswerReceiver, Decision, Delivery, LeaderQueue, Note, QueuedRequest, pair};
+use super::queue::{Decision, Delivery, LeaderQueue, Note, QueuedRequest, pair};
 use super::restating::RestatingRule;
 use crate::error::SubmitError;
 use crate::node::Node;
@@ -24,6 +24,7 @@ const WATCH_STUCK_AFTER: Duration = Duration::from_millis(100);
 const RESTATE_CHECK: Duration = Duration::from_millis(20);
 
 /// The reason why one attempt brought no decision.
+#[derive(Clone, Copy)]
 pub(crate) enum Undecided {
     /// The node does not lead, and the request had no effect. Another node may be asked.
     NotLeader,
@@ -55,14 +56,15 @@ impl LocalLeader {
         self.queue.borrow().is_some()
     }
 
-    /// Has the leader task decide a request by `ends`. Dropping the future withdraws the request.
+    /// Has the leader task decide requests by `ends`, and returns what has become of each, or of all alike. Dropping the
+    /// future withdraws them.
     pub(crate) async fn decide(
         &self,
-        by: Caller,
-        op: Op,
+        by: &Caller,
+        ops: Vec<Op>,
         arrived: LocalTime,
         ends: Instant,
-    ) -> Result<Decision, Undecided> {
+    ) -> Result<impl Iterator<Item = Result<Decision, Undecided>> + use<>, Undecided> {
         if *self.node.stuck.borrow() {
             return Err(Undecided::NotLeader);
         }
@@ -77,23 +79,36 @@ impl LocalLeader {
             Err(_) => Box::pin(timeout_at(ends, queue.requests.reserve())).await,
         };
         let slot = slot.map_err(|_| SubmitError::NoLeader)?.map_err(|_| Undecided::NotLeader)?;
-        let number = RequestNumber(self.last_number.fetch_add(1, Ordering::Relaxed) + 1);
-        let (sender, mut receiver) = pair(number, op.acquired_lock().cloned(), queue.notes.clone());
-        slot.send(QueuedRequest { number, arrived, ends: self.node.local_clock.local(ends), by, op, sender });
-        let delivery = tokio::select! {
+        let first = self.last_number.fetch_add(ops.len() as u64, Ordering::Relaxed) + 1;
+        let locks = ops.iter().map(|op| op.acquired_lock().cloned()).collect();
+        let (senders, receiver) = pair(RequestNumber(first), locks, queue.notes.clone());
+        let local_ends = self.node.local_clock.local(ends);
+        let requests = (first..).map(RequestNumber).zip(ops).zip(senders).map(|((number, op), sender)| QueuedRequest {
+            number,
+            arrived,
+            ends: local_ends,
+            by: by.clone(),
+            op,
+            sender,
+        });
+        slot.send(requests.collect());
+        let why_withdrawn = tokio::select! {
             biased;
-            delivery = receiver.answer() => delivery,
-            why = self.until_pointless(ends) => {
-                // A request that was proposed already may still take effect.
-                return Err(if receiver.withdraw() { why } else { SubmitError::OutcomeUnknown.into() });
+            () = receiver.until_answered() => Undecided::NotLeader,
+            why = self.until_pointless(ends) => why,
+            () = self.node.draining.cancelled() => {
+                // Requests that were proposed already get a little time for their outcomes.
+                receiver.withdraw();
+                let _in_time = Box::pin(timeout(DRAIN_GRACE, receiver.until_answered())).await;
+                SubmitError::NoLeader.into()
             }
-            () = self.node.draining.cancelled() => Box::pin(finish_or_withdraw(&mut receiver)).await?,
         };
-        match delivery {
-            Delivery::Decided(decision) => Ok(decision),
-            Delivery::NotLeader => Err(Undecided::NotLeader),
-            Delivery::Unknown => Err(SubmitError::OutcomeUnknown.into()),
-        }
+        Ok(receiver.into_answers().into_iter().map(move |delivery| match delivery {
+            Some(Delivery::Decided(decision)) => Ok(decision),
+            Some(Delivery::NotLeader) => Err(Undecided::NotLeader),
+            Some(Delivery::Unknown) => Err(SubmitError::OutcomeUnknown.into()),
+            None => Err(why_withdrawn),
+        }))
     }
 
     /// Resolves once a request should wait no longer, with its result if it can still be withdrawn.
@@ -197,12 +212,4 @@ impl LocalLeader {
             },
         }
     }
-}
-
-/// Ends a request because this node shuts down. One that was proposed already gets a little time for its outcome.
-async fn finish_or_withdraw(receiver: &mut AnswerReceiver) -> Result<Delivery, SubmitError> {
-    if receiver.withdraw() {
-        return Err(SubmitError::NoLeader);
-    }
-    timeout(DRAIN_GRACE, receiver.answer()).await.map_err(|_| SubmitError::OutcomeUnknown)
 }

@@ -336,12 +336,8 @@ impl<'a> LeaderTask<'a> {
     pub(crate) fn close(mut self) {
         self.inbox.requests.close();
         self.flights.into_unanswered().for_each(deliver_unknown);
-        while let Ok(request) = self.inbox.requests.try_recv() {
-            request.sender.close();
-        }
-        for sender in self.senders.into_values() {
-            sender.answer.close();
-        }
+        while self.inbox.requests.try_recv().is_ok() {}
+        self.senders.clear();
         self.node.metrics.waits.set(0, None, LocalTime(0));
     }
 }
@@ -362,13 +358,11 @@ async fn confirm_term(quorum: &dyn Quorum, term: u64) -> Result<(), TermEnd> {
 /// Tells the callers of a round that the term has ended before it landed. If it has an entry, that may still commit, so
 /// their outcome is unknown. That includes requests without a record of their own, whose answers may depend on the entry.
 fn deliver_unknown(flight: Flight) {
-    for Sender { answer: sender, .. } in flight.senders.into_iter().flatten() {
-        if flight.proposed_at.is_some() {
+    if flight.proposed_at.is_some() {
+        for Sender { answer: sender, .. } in flight.senders.into_iter().flatten() {
             // A caller that is gone needs no answer. There is no give-back, since that is safe only within the term of
             // the grant.
             let _ = sender.deliver(Delivery::Unknown);
-        } else {
-            sender.close();
         }
     }
 }

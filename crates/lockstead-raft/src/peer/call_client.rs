@@ -12,11 +12,12 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lockstead_core::{GiveBack, Level, LockKey};
+use lockstead_core::{GiveBack, Level};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::call_server::{CALLS_MAX, LinkAnswer, LinkCall};
+use super::calls::AcquiredLocks;
 use super::frame::{Connection, FrameReader, FrameWriter, append_frame, malformed};
 use super::{PeerAnswer, PeerCall, lock};
 use crate::host::millis;
@@ -60,7 +61,7 @@ pub(super) struct CallClient {
 pub(super) struct CallClientState {
     calls_made: u64,
     pub(super) calls: BTreeMap<u64, Call>,
-    /// The messages to send. Each call adds at most one of each kind, so the number of calls bounds this queue.
+    /// The messages to send. Each request adds at most one of each kind, so their number bounds this queue.
     queue: Vec<Queued>,
     closed: bool,
 }
@@ -68,7 +69,7 @@ pub(super) struct CallClientState {
 pub(super) struct Call {
     /// The call itself. It is `None` once the writer has taken it, and from then on the call counts as sent.
     unsent: Option<PeerCall>,
-    lock: Option<LockKey>,
+    locks: AcquiredLocks,
     ends: Instant,
     answer: oneshot::Sender<Result<Delivered, LinkError>>,
 }
@@ -80,10 +81,10 @@ pub(super) enum Queued {
     GiveBack(GiveBack),
 }
 
-/// An answer, with the give-back to send if the caller never reads it.
+/// An answer, with the give-backs to send if the caller never reads it.
 pub(super) struct Delivered {
     pub(super) answer: PeerAnswer,
-    give_back: Option<GiveBack>,
+    give_backs: Vec<GiveBack>,
 }
 
 impl CallClient {
@@ -144,8 +145,8 @@ impl CallClient {
         }
         state.calls_made += 1;
         let number = state.calls_made;
-        let lock = call.lock().cloned();
-        state.calls.insert(number, Call { unsent: Some(call), lock, ends, answer: sender });
+        let locks = call.acquired_locks();
+        state.calls.insert(number, Call { unsent: Some(call), locks, ends, answer: sender });
         state.queue.push(Queued::Ask(number));
         drop(state);
         self.wake.notify_one();
@@ -189,15 +190,15 @@ impl CallClient {
 
     pub(super) fn deliver(&self, number: u64, answer: PeerAnswer) -> io::Result<()> {
         let call = self.take(number)?;
-        let give_back = answer.give_back(call.lock.as_ref());
-        if let Err(Ok(untaken)) = call.answer.send(Ok(Delivered { answer, give_back })) {
+        let give_backs = answer.give_backs(&call.locks);
+        if let Err(Ok(untaken)) = call.answer.send(Ok(Delivered { answer, give_backs })) {
             self.give_back(untaken);
         }
         Ok(())
     }
 
     fn give_back(&self, untaken: Delivered) {
-        if let Some(give_back) = untaken.give_back {
+        for give_back in untaken.give_backs {
             self.push(Queued::GiveBack(give_back));
         }
     }

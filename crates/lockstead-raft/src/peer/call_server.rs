@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::FutureExt;
-use lockstead_core::{GiveBack, LockKey};
+use lockstead_core::GiveBack;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -23,7 +23,7 @@ use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 use super::call_client::LinkTiming;
-use super::calls::SentCall;
+use super::calls::{AcquiredLocks, SentCall};
 use super::frame::{Connection, FrameReader, FrameWriter, append_frame, malformed};
 use super::{PeerAnswer, PeerCall, PeerService, lock};
 
@@ -173,25 +173,25 @@ impl<P: PeerService> CallServer<P> {
         }
         let server = Arc::clone(self);
         let task = tracker.spawn(async move {
-            let lock_key = call.lock().cloned();
+            let locks = call.acquired_locks();
             let answer = server.service.answer(call, time_left).await;
-            server.answer(number, lock_key.as_ref(), answer);
+            server.answer(number, &locks, answer);
         });
         state.running.insert(number, task.abort_handle());
         Ok(())
     }
 
-    /// Queues an answer, or gives its grant back if nobody waits for it any more.
-    fn answer(&self, number: u64, lock_key: Option<&LockKey>, answer: PeerAnswer) {
-        let give_back = answer.give_back(lock_key);
+    /// Queues an answer, or gives its grants back if nobody waits for it any more.
+    fn answer(&self, number: u64, locks: &AcquiredLocks, answer: PeerAnswer) {
+        let give_backs = answer.give_backs(locks);
         let mut state = lock(&self.state);
         let waited_for = state.running.remove(&number).is_some() && !state.closed;
         if waited_for && self.push(&mut state, &LinkAnswer::Answered { number, answer }).is_ok() {
-            state.unsent_grants.extend(give_back);
+            state.unsent_grants.extend(give_backs);
             return;
         }
         drop(state);
-        if let Some(give_back) = give_back {
+        for give_back in give_backs {
             self.service.give_back(give_back);
         }
     }

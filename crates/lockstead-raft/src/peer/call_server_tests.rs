@@ -197,7 +197,7 @@ async fn a_grant_decided_as_its_call_is_cancelled_is_given_back() {
     let _undecided = decided(&mut asked).await;
     server.cancel(1).unwrap();
     // The future had its answer in hand when the cancel came.
-    server.answer(1, Some(&lock_named("a")), granted(1, true));
+    server.answer(1, &vec![Some(lock_named("a"))], granted(1, true));
     assert!(matches!(next(&mut asked).await, Asked::GiveBack(back) if back == give_back("a", 1)));
     let mut expected = Vec::new();
     append_frame(&mut expected, &LinkAnswer::Withdrawn { number: 1 }).unwrap();

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use super::hello::{Advertised, NodeCard};
 use crate::types::Member;
 
-/// A call from one node to another. All but `Lock`, `Lock2` and `Lock4` are safe to repeat.
+/// A call from one node to another. All but `Lock`, `Lock2`, `Lock4` and `Locks` are safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
     /// Asks the leader to decide a client's request about a lock or a key. Made by [`PeerCall::decide`].
@@ -75,6 +75,8 @@ pub(crate) enum PeerCall {
     Promote(NodeId),
     /// Asks a node how much it should lead.
     Standing,
+    /// As `Lock4`, for several requests of one caller. None of them may wait, because they are answered together.
+    Locks(Caller, Vec<(Op, Vec<OpExtra>)>),
 }
 
 /// A field of a request, from level 4 on.
@@ -85,7 +87,14 @@ pub(crate) enum OpExtra {
 }
 
 impl OpExtra {
-    /// Returns the request of a [`PeerCall::Lock4`].
+    /// Takes the fields out of a request that its released bytes have no room for.
+    fn take_out(mut op: Op) -> (Op, Vec<Self>) {
+        let is_continued =
+            if let Op::Acquire(acquire) = &mut op { std::mem::take(&mut acquire.continued) } else { false };
+        (op, if is_continued { vec![Self::Continued] } else { Vec::new() })
+    }
+
+    /// Undoes [`OpExtra::take_out`].
     pub(crate) fn put_back(extras: &[Self], mut op: Op) -> Op {
         if let Op::Acquire(acquire) = &mut op {
             acquire.continued = extras.contains(&Self::Continued);
@@ -96,13 +105,20 @@ impl OpExtra {
 
 impl PeerCall {
     /// Returns the call for a request, in the oldest form that can carry all of it.
-    pub(crate) fn decide(by: Caller, mut op: Op) -> Self {
-        if let Op::Acquire(acquire) = &mut op
-            && std::mem::take(&mut acquire.continued)
-        {
-            return Self::Lock4(by, op, vec![OpExtra::Continued]);
+    pub(crate) fn decide(by: Caller, op: Op) -> Self {
+        match OpExtra::take_out(op) {
+            (op, extras) if !extras.is_empty() => Self::Lock4(by, op, extras),
+            (op, _) if op.level() == Level::ONE => Self::Lock(by, op),
+            (op, _) => Self::Lock2(by, op),
         }
-        if op.level() == Level::ONE { Self::Lock(by, op) } else { Self::Lock2(by, op) }
+    }
+
+    /// Returns the call for one or more requests. Several need level 4.
+    pub(crate) fn decide_all(by: Caller, ops: Vec<Op>) -> Self {
+        match <[Op; 1]>::try_from(ops) {
+            Ok([op]) => Self::decide(by, op),
+            Err(ops) => Self::Locks(by, ops.into_iter().map(OpExtra::take_out).collect()),
+        }
     }
 
     /// The level that the other node must have announced. A node closes the whole connection if it gets a call that it
@@ -120,18 +136,34 @@ impl PeerCall {
             Self::Lock2(_, op) => op.level().max(Level::TWO),
             Self::Signs | Self::History { .. } => Level::THREE,
             Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
+            Self::Locks(_, ops) => ops.iter().map(|(op, _)| op.level()).fold(Level::FOUR, Level::max),
             Self::Dial(_) | Self::Promote(_) | Self::Standing => Level::FOUR,
         }
     }
 
-    /// The lock, if the call is an acquire.
-    pub(super) fn lock(&self) -> Option<&LockKey> {
-        if let Self::Lock(_, op) | Self::Lock2(_, op) | Self::Lock4(_, op, _) = self {
-            op.acquired_lock()
-        } else {
-            None
+    /// For each request of the call its lock, if it is an acquire.
+    pub(super) fn acquired_locks(&self) -> AcquiredLocks {
+        match self {
+            Self::Lock(_, op) | Self::Lock2(_, op) | Self::Lock4(_, op, _) => vec![op.acquired_lock().cloned()],
+            Self::Locks(_, ops) => ops.iter().map(|(op, _)| op.acquired_lock().cloned()).collect(),
+            _ => Vec::new(),
         }
     }
+}
+
+/// See [`PeerCall::acquired_locks`].
+pub(super) type AcquiredLocks = Vec<Option<LockKey>>;
+
+/// What became of a request at the leader: its outcome and how long it waited there, in milliseconds.
+pub(crate) type Forwarded = Result<(Outcome, u64), NoDecision>;
+
+/// The reason why the leader has no outcome for a request. Each is as the [`PeerAnswer`] of its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum NoDecision {
+    NotLeader,
+    NoQuorum,
+    OutcomeUnknown,
+    Founding,
 }
 
 /// The answer to a [`PeerCall`].
@@ -192,6 +224,8 @@ pub(crate) enum PeerAnswer {
     },
     /// How much the node should lead.
     Standing(Standing),
+    /// What became of each request of a [`PeerCall::Locks`].
+    Each(Vec<Forwarded>),
 }
 
 impl PeerAnswer {
@@ -204,12 +238,44 @@ impl PeerAnswer {
         }
     }
 
-    /// Returns the give-back to send if this answer is a fresh grant that never reaches its caller.
-    pub(super) fn give_back(&self, lock: Option<&LockKey>) -> Option<GiveBack> {
-        if let Self::Decided { outcome, .. } | Self::Decided2 { outcome, .. } = self {
-            outcome.give_back(lock?)
-        } else {
-            None
+    /// Returns the answer to a call that [`PeerCall::decide_all`] has made.
+    pub(crate) fn of_all(each: Vec<Forwarded>) -> Self {
+        match <[Forwarded; 1]>::try_from(each) {
+            Ok([Ok((outcome, waited_ms))]) => Self::decided(outcome, waited_ms),
+            Ok([Err(NoDecision::NotLeader)]) => Self::NotLeader,
+            Ok([Err(NoDecision::NoQuorum)]) => Self::NoQuorum,
+            Ok([Err(NoDecision::OutcomeUnknown)]) => Self::OutcomeUnknown,
+            Ok([Err(NoDecision::Founding)]) => Self::Founding,
+            Err(each) => Self::Each(each),
+        }
+    }
+
+    /// Undoes [`PeerAnswer::of_all`] for a call with `count` requests.
+    pub(crate) fn into_each(self, count: usize) -> Vec<Forwarded> {
+        let why = match self {
+            Self::Each(each) if each.len() == count => return each,
+            Self::Decided { outcome, waited_ms } | Self::Decided2 { outcome, waited_ms } if count == 1 => {
+                return vec![Ok((outcome, waited_ms))];
+            }
+            Self::NotLeader => NoDecision::NotLeader,
+            Self::NoQuorum => NoDecision::NoQuorum,
+            Self::Founding => NoDecision::Founding,
+            _ => NoDecision::OutcomeUnknown,
+        };
+        vec![Err(why); count]
+    }
+
+    /// Returns the give-backs to send for its fresh grants if this answer never reaches its caller.
+    pub(super) fn give_backs(&self, locks: &AcquiredLocks) -> Vec<GiveBack> {
+        let give_back = |outcome: &Outcome, lock: &Option<LockKey>| outcome.give_back(lock.as_ref()?);
+        match self {
+            Self::Decided { outcome, .. } | Self::Decided2 { outcome, .. } => {
+                locks.iter().filter_map(|lock| give_back(outcome, lock)).collect()
+            }
+            Self::Each(each) => {
+                each.iter().zip(locks).filter_map(|(one, lock)| give_back(&one.as_ref().ok()?.0, lock)).collect()
+            }
+            _ => Vec::new(),
         }
     }
 }

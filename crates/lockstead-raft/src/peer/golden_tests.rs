@@ -21,7 +21,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::call_server::{LinkAnswer, LinkCall};
-use super::calls::{Fitness, PeerAnswer, PeerCall, Restated, SentCall};
+use super::calls::{Fitness, NoDecision, PeerAnswer, PeerCall, Restated, SentCall};
 use super::frame::{append_frame, decode};
 use super::hello::{Advertised, Hello, HelloAnswer, NodeCard, Purpose, RefusedWhy, Welcome};
 use super::starts::Position;
@@ -250,6 +250,8 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Dial(2), "0e 02");
     check_call(PeerCall::Promote(2), "0f 02");
     check_call(PeerCall::Standing, "10");
+    let gets = vec![Op::Get(Get { lock: lock() }); 2];
+    check_call(PeerCall::decide_all(Caller::Trusted, gets), &format!("11 00 02 03 {LOCK} 00 03 {LOCK} 00"));
 }
 
 #[test]
@@ -417,6 +419,9 @@ fn answers_lie_in_these_bytes() {
     check(PeerAnswer::History(Some(vec![7])), "10 01 01 07");
     check(PeerAnswer::Dialed { answers: true }, "11 01");
     check(PeerAnswer::Standing(super::Standing { priority: 5, is_willing: true }), "12 05 01");
+    let undecided = [NoDecision::NotLeader, NoDecision::NoQuorum, NoDecision::OutcomeUnknown, NoDecision::Founding];
+    let each = undecided.map(Err).into_iter().chain([Ok((Outcome::Released, 5))]).collect();
+    check(PeerAnswer::of_all(each), "13 05 0100 0101 0102 0103 00 04 05");
     check_equal(&LinkAnswer::Withdrawn { number: 6 }, "01 06");
     check_equal(&LinkAnswer::Pong, "02");
 }

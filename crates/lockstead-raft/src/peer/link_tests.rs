@@ -71,7 +71,7 @@ async fn call(connection: &mut Connection) -> LinkCall<'static> {
 
 async fn submitted(connection: &mut Connection) -> (u64, String) {
     match call(connection).await {
-        LinkCall::Ask { number, call, .. } => (number, call.lock().unwrap().name().to_owned()),
+        LinkCall::Ask { number, call, .. } => (number, call.acquired_locks()[0].as_ref().unwrap().name().to_owned()),
         other => panic!("{other:?}"),
     }
 }

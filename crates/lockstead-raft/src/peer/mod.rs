@@ -32,7 +32,9 @@ mod fakes;
 #[cfg(test)]
 mod golden_tests;
 
-pub(crate) use calls::{Fitness, OpExtra, PeerAnswer, PeerCall, PeerService, Restated, Signs, Standing, Vitals};
+pub(crate) use calls::{
+    Fitness, NoDecision, OpExtra, PeerAnswer, PeerCall, PeerService, Restated, Signs, Standing, Vitals,
+};
 pub(crate) use dial::{DialError, Dialer, Found, PeerVerdict};
 pub(crate) use hello::{Advertised, NodeCard, RefusedWhy};
 pub(crate) use link::CallLinks;

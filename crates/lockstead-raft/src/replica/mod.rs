@@ -126,6 +126,17 @@ impl Replica {
         self.requests.submit_undelivered(by, op, time_left)
     }
 
+    /// As [`Replica::submit_undelivered`] for each of `ops`, which travel as one message. Each is decided alone, in any
+    /// order. None should wait for a lock, because that would hold up the replies of all.
+    pub fn submit_batch(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> impl Future<Output = Vec<Result<Undelivered<'_>, SubmitError>>> {
+        self.requests.submit_batch(by, ops, time_left)
+    }
+
     /// Reads this node's table at some moment after the call, so the read is linearizable. Waits up to `time_left`.
     /// `show` is called once, and blocks every change of the table while it runs.
     ///

@@ -73,9 +73,15 @@ impl PeerService for Arc<Replica> {
 
     async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
         match call {
-            PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => self.requests.decide_for_peer(by, op, time_left).await,
+            PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => {
+                self.requests.decide_for_peer(by, vec![op], time_left).await
+            }
             PeerCall::Lock4(by, op, extras) => {
-                self.requests.decide_for_peer(by, OpExtra::put_back(&extras, op), time_left).await
+                self.requests.decide_for_peer(by, vec![OpExtra::put_back(&extras, op)], time_left).await
+            }
+            PeerCall::Locks(by, ops) => {
+                let ops = ops.into_iter().map(|(op, extras)| OpExtra::put_back(&extras, op)).collect();
+                self.requests.decide_for_peer(by, ops, time_left).await
             }
             PeerCall::Change(request) => self.members.change(request, time_left).await,
             PeerCall::Record { node_id, member } => self.members.record(node_id, &member).await,

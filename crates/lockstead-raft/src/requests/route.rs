@@ -4,137 +4,177 @@
 //! forwards it further. If the node that was tried does not lead, the leader is looked up again, until the time is
 //! over. That may be the same node, after a short pause.
 //!
+//! The requests of a batch take each step together. Those that one attempt leaves undecided go on without the others.
+//!
 //! Invariants:
 //! 1. A request is sent again only if it surely had no effect. Only a read or a cancel, which may be repeated, is also
 //!    sent again after an unknown outcome.
 //! 2. The time that a reply spends on its way is taken off the hold's `left_ms`, so a client never counts on too much.
 
-use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryFutureExt as _;
+use futures::future::join_all;
 use lockstead_core::{Caller, Level, LocalTime, Op, Outcome, RequestId, Table};
 use tokio::time::{Instant, sleep};
 
 use super::Requests;
 use super::reply::Reply;
+use super::undelivered::Undelivered;
 use crate::error::SubmitError;
 use crate::host::{ClockPair, Entropy};
 use crate::leader::{DRAIN_GRACE, Decision, Undecided};
 use crate::node::Leader;
-use crate::peer::{LinkError, PeerAnswer, PeerCall};
+use crate::peer::{LinkError, NoDecision, PeerAnswer, PeerCall};
 
 /// Each hop of a forwarded request ends up to this much earlier than the hop before it. So the leader's own "time is
 /// over" arrives before the forwarding node gives up, which would leave the outcome unknown.
 const FORWARD_MARGIN: Duration = Duration::from_millis(50);
 
-/// A client's request, with the state that it keeps from one attempt to the next.
-struct LockRequest {
+/// The requests that a client has sent together, as far as they are undecided.
+struct Journey {
     by: Caller,
-    op: Op,
+    requests: Vec<LockRequest>,
     arrived: LocalTime,
     arrived_clocks: ClockPair,
     ends: Instant,
+}
+
+/// A client's request, with the state that it keeps from one attempt to the next.
+struct LockRequest {
+    /// Its place among those that were sent together.
+    position: usize,
+    op: Op,
     /// The request id that this node made when it first forwarded an acquire that had none.
     own_id: Option<RequestId>,
 }
 
+/// What has become of each request of a journey in one attempt.
+type Attempt<'a> = Vec<Result<Undelivered<'a>, Undecided>>;
+
 impl Requests {
     /// Brings a request to the leader and waits for its outcome. Dropping the future withdraws the request.
-    pub(crate) fn submit(
-        &self,
-        by: Caller,
-        op: Op,
-        time_left: Duration,
-    ) -> impl Future<Output = Result<Reply, SubmitError>> {
-        self.route(by, op, time_left).map_ok(|(reply, _)| reply)
+    pub(crate) async fn submit(&self, by: Caller, op: Op, time_left: Duration) -> Result<Reply, SubmitError> {
+        self.submit_undelivered(by, op, time_left).await.map(Undelivered::deliver_at_once)
     }
 
-    /// Returns the reply, and the leader that decided unless that was this node.
-    pub(super) async fn route(
+    /// Submits a request whose reply will not be passed on at once.
+    pub(crate) async fn submit_undelivered(
         &self,
         by: Caller,
         op: Op,
         time_left: Duration,
-    ) -> Result<(Reply, Option<Box<Leader>>), SubmitError> {
-        let mut request = self.lock_request(by, op, time_left);
-        let level = request.op.level();
+    ) -> Result<Undelivered<'_>, SubmitError> {
+        let (level, journey) = (op.level(), self.journey(by, vec![op], time_left));
         // A leader of an older release could not decode a request of a higher level, so this node refuses it. Its own
         // table may lag behind an upgrade, so it confirms the level by a linearizable read first.
         if level > Level::ONE
             && self.node.level() < level
             && Box::pin(self.read(Table::level, time_left)).await? < level
         {
-            return Ok((Reply { outcome: Outcome::NeedsUpgrade, waited_ms: 0 }, None));
+            return Ok(Undelivered::new(
+                Reply { outcome: Outcome::NeedsUpgrade, waited_ms: 0 },
+                &*self.node.host.clock,
+            ));
         }
-        let mut leaders = self.node.leaders(request.ends);
+        self.route(journey).await.pop().expect("one for each request")
+    }
+
+    /// Submits several requests. They travel alone as long as the leader may be too old to take them together.
+    pub(crate) async fn submit_batch(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        if self.node.level() < ops.iter().map(Op::level).fold(Level::FOUR, Level::max) {
+            return join_all(ops.into_iter().map(|op| self.submit_undelivered(by.clone(), op, time_left))).await;
+        }
+        self.route(self.journey(by, ops, time_left)).await
+    }
+
+    async fn route(&self, mut journey: Journey) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        let mut results: Vec<_> = journey.requests.iter().map(|_| Err(SubmitError::NoLeader)).collect();
+        let mut leaders = self.node.leaders(journey.ends);
         // Most requests arrive at the leader, which skips the search on the first attempt. The other paths are boxed to
         // keep this future small.
         let mut leads = self.leader.is_open();
-        loop {
+        while !journey.requests.is_empty() {
             let remote_leader = if std::mem::take(&mut leads) {
                 None
             } else {
-                let leader = Box::pin(leaders.next()).await.ok_or(SubmitError::NoLeader)?;
-                (leader.id != self.node.id()).then(|| Box::new(leader))
+                let Some(leader) = Box::pin(leaders.next()).await else { break };
+                (leader.id != self.node.id()).then(|| Arc::new(leader))
             };
-            let attempt = match &remote_leader {
-                None => self.decide_here(&request).await,
-                Some(leader) => Box::pin(self.forward(leader, &mut request)).await,
-            };
-            match attempt {
-                Ok(reply) => return Ok((reply, remote_leader)),
-                Err(Undecided::Failed(SubmitError::OutcomeUnknown))
-                    if matches!(request.op, Op::Get(_) | Op::Cancel(_)) => {}
-                Err(Undecided::Failed(why)) => return Err(why),
-                Err(Undecided::NotLeader) => {}
+            let mut attempt = match &remote_leader {
+                None => self.decide_here(&journey).await,
+                Some(leader) => Box::pin(self.forward(leader, &mut journey)).await,
             }
+            .into_iter();
+            journey.requests.retain(|request| {
+                results[request.position] = match attempt.next().expect("one for each request") {
+                    Ok(reply) => Ok(reply),
+                    Err(Undecided::Failed(SubmitError::OutcomeUnknown))
+                        if matches!(request.op, Op::Get(_) | Op::Cancel(_)) =>
+                    {
+                        return true;
+                    }
+                    Err(Undecided::Failed(why)) => Err(why),
+                    Err(Undecided::NotLeader) => return true,
+                };
+                false
+            });
         }
+        results
     }
 
-    /// Decides a request that another node has forwarded, if this node leads.
-    pub(crate) async fn decide_for_peer(&self, by: Caller, op: Op, time_left: Duration) -> PeerAnswer {
+    /// Decides the requests that another node has forwarded, if this node leads.
+    pub(crate) async fn decide_for_peer(&self, by: Caller, ops: Vec<Op>, time_left: Duration) -> PeerAnswer {
         let time_left = time_left.saturating_sub(FORWARD_MARGIN.min(time_left / 4));
-        match self.decide_here(&self.lock_request(by, op, time_left)).await {
-            Ok(Reply { outcome, waited_ms }) => PeerAnswer::decided(outcome, waited_ms),
-            Err(Undecided::Failed(SubmitError::OutcomeUnknown)) => PeerAnswer::OutcomeUnknown,
-            Err(Undecided::Failed(SubmitError::Founding)) => PeerAnswer::Founding,
-            Err(Undecided::Failed(_)) if !self.node.draining.is_cancelled() => PeerAnswer::NoQuorum,
+        let attempt = self.decide_here(&self.journey(by, ops, time_left)).await;
+        let each = attempt.into_iter().map(|decided| match decided.map(Undelivered::deliver_at_once) {
+            Ok(Reply { outcome, waited_ms }) => Ok((outcome, waited_ms)),
+            Err(Undecided::Failed(SubmitError::OutcomeUnknown)) => Err(NoDecision::OutcomeUnknown),
+            Err(Undecided::Failed(SubmitError::Founding)) => Err(NoDecision::Founding),
+            Err(Undecided::Failed(_)) if !self.node.draining.is_cancelled() => Err(NoDecision::NoQuorum),
             // A node that is shutting down has left the request untouched, so the peer may try its successor.
-            Err(Undecided::Failed(_) | Undecided::NotLeader) => PeerAnswer::NotLeader,
-        }
+            Err(Undecided::Failed(_) | Undecided::NotLeader) => Err(NoDecision::NotLeader),
+        });
+        PeerAnswer::of_all(each.collect())
     }
 
-    fn lock_request(&self, by: Caller, op: Op, time_left: Duration) -> LockRequest {
+    fn journey(&self, by: Caller, ops: Vec<Op>, time_left: Duration) -> Journey {
         let (arrived_clocks, ends) = (self.node.host.clock.elapsed(), Instant::now() + time_left);
-        LockRequest {
-            by,
-            op,
-            arrived: self.node.local_clock.arrival(arrived_clocks),
-            arrived_clocks,
-            ends,
-            own_id: None,
-        }
+        let requests = ops.into_iter().enumerate().map(|(position, op)| LockRequest { position, op, own_id: None });
+        let arrived = self.node.local_clock.arrival(arrived_clocks);
+        Journey { by, requests: requests.collect(), arrived, arrived_clocks, ends }
     }
 
-    async fn decide_here(&self, request: &LockRequest) -> Result<Reply, Undecided> {
-        let decision = self.leader.decide(request.by.clone(), request.local_op(), request.arrived, request.ends);
-        let Decision { outcome, waited_ms, decided_at } = decision.await?;
-        let passed_ms = self.node.host.clock.elapsed().ms_since_at_most(decided_at);
-        // If no time is left, the client won't learn of the grant, so it is given back.
-        if outcome.grant().is_some_and(|grant| grant.left_ms <= passed_ms)
-            && let Some(give_back) = request.op.acquired_lock().and_then(|lock| outcome.give_back(lock))
-        {
-            self.leader.give_back(give_back);
-        }
-        Ok(Reply { outcome, waited_ms }.aged(|left_ms| left_ms.saturating_sub(passed_ms))?)
+    async fn decide_here(&self, journey: &Journey) -> Attempt<'_> {
+        let ops = journey.requests.iter().map(LockRequest::local_op).collect();
+        let decisions = match self.leader.decide(&journey.by, ops, journey.arrived, journey.ends).await {
+            Ok(decisions) => decisions,
+            Err(why) => return journey.requests.iter().map(|_| Err(why)).collect(),
+        };
+        let now = self.node.host.clock.elapsed();
+        let reply_to = |(decision, request): (Result<Decision, Undecided>, &LockRequest)| {
+            let Decision { outcome, waited_ms, decided_at } = decision?;
+            // If no time is left, the client won't learn of the grant, and dropping this gives it back.
+            let grant = self.pending_grant(&request.op, &outcome, None);
+            let passed_ms = now.ms_since_at_most(decided_at);
+            let reply = Reply { outcome, waited_ms }.aged(|left_ms| left_ms.saturating_sub(passed_ms))?;
+            Ok(self.undelivered(reply, now, grant))
+        };
+        decisions.zip(&journey.requests).map(reply_to).collect()
     }
 
-    async fn forward(&self, to: &Leader, request: &mut LockRequest) -> Result<Reply, Undecided> {
+    async fn forward(&self, to: &Arc<Leader>, journey: &mut Journey) -> Attempt<'_> {
         let sent_at = self.node.host.clock.elapsed();
-        let waited_here_ms = sent_at.us_since_at_least(request.arrived_clocks) / 1_000;
-        let time_left = request.ends.saturating_duration_since(Instant::now());
-        let call = PeerCall::decide(request.by.clone(), request.forwarded_op(waited_here_ms, &*self.node.host.entropy));
+        let waited_here_ms = sent_at.us_since_at_least(journey.arrived_clocks) / 1_000;
+        let time_left = journey.ends.saturating_duration_since(Instant::now());
+        let entropy = &*self.node.host.entropy;
+        let ops = journey.requests.iter_mut().map(|request| request.forwarded_op(waited_here_ms, entropy)).collect();
+        let call = PeerCall::decide_all(journey.by.clone(), ops);
         let time_left = time_left.saturating_sub(FORWARD_MARGIN.min(time_left / 2));
         // The wait also ends when this node shuts down or the leader is replaced. The link then tells whether the call
         // was never sent, or was sent and has an unknown outcome.
@@ -144,22 +184,25 @@ impl Requests {
                 () = to.replaced(&self.node.raft) => {}
             }
         };
-        match self.node.links.ask(to.id, &to.member, call, time_left, given_up).await {
-            Ok(PeerAnswer::Decided { outcome, waited_ms } | PeerAnswer::Decided2 { outcome, waited_ms }) => {
-                let passed_ms = self.node.host.clock.elapsed().ms_since_at_most(sent_at);
-                let give_back = request.op.acquired_lock().and_then(|lock| outcome.give_back(lock));
-                let reply = Reply { outcome, waited_ms }.forwarded(waited_here_ms, passed_ms);
-                // If no time is left, the client won't learn of the grant, so it is given back.
-                if let (Err(_), Some(give_back)) = (&reply, give_back) {
-                    self.node.links.give_back_to(to.id, &to.member, give_back);
-                }
-                Ok(reply?)
+        let answer = match self.node.links.ask(to.id, &to.member, call, time_left, given_up).await {
+            Ok(answer) => answer,
+            Err(LinkError::NotSent) => PeerAnswer::NotLeader,
+            Err(LinkError::Lost) => PeerAnswer::OutcomeUnknown,
+        };
+        let now = self.node.host.clock.elapsed();
+        let reply_to = |(forwarded, request): (_, &LockRequest)| match forwarded {
+            Ok((outcome, waited_ms)) => {
+                // As in `decide_here`.
+                let grant = self.pending_grant(&request.op, &outcome, Some(to));
+                let reply = Reply { outcome, waited_ms }.forwarded(waited_here_ms, now.ms_since_at_most(sent_at))?;
+                Ok(self.undelivered(reply, now, grant))
             }
-            Ok(PeerAnswer::NotLeader) | Err(LinkError::NotSent) => Err(Undecided::NotLeader),
-            Ok(PeerAnswer::NoQuorum) => Err(SubmitError::NoLeader.into()),
-            Ok(PeerAnswer::Founding) => Err(SubmitError::Founding.into()),
-            Ok(_) | Err(LinkError::Lost) => Err(SubmitError::OutcomeUnknown.into()),
-        }
+            Err(NoDecision::NotLeader) => Err(Undecided::NotLeader),
+            Err(NoDecision::NoQuorum) => Err(SubmitError::NoLeader.into()),
+            Err(NoDecision::Founding) => Err(SubmitError::Founding.into()),
+            Err(NoDecision::OutcomeUnknown) => Err(SubmitError::OutcomeUnknown.into()),
+        };
+        answer.into_each(journey.requests.len()).into_iter().zip(&journey.requests).map(reply_to).collect()
     }
 
     /// Resolves when this node is shutting down, and requests in flight have had their time to finish.

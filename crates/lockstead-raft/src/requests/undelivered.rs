@@ -2,10 +2,9 @@
 //!
 //! Invariant: a new grant is either delivered with time left, or given back.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use futures::TryFutureExt as _;
-use lockstead_core::{Caller, GiveBack, Op};
+use lockstead_core::{GiveBack, Op, Outcome};
 
 use super::Requests;
 use super::reply::Reply;
@@ -22,22 +21,22 @@ pub struct Undelivered<'a> {
 }
 
 /// A new grant, which is given back on drop. The leader is `None` if this node made the grant.
-struct PendingGrant<'a>(Option<(&'a Requests, Option<Box<Leader>>, GiveBack)>);
+pub(super) struct PendingGrant<'a>(Option<(&'a Requests, Option<Arc<Leader>>, GiveBack)>);
 
 impl Requests {
-    /// Submits a request whose reply will not be passed on at once.
-    pub(crate) fn submit_undelivered(
-        &self,
-        by: Caller,
-        op: Op,
-        time_left: Duration,
-    ) -> impl Future<Output = Result<Undelivered<'_>, SubmitError>> {
-        let lock = op.acquired_lock().cloned();
-        self.route(by, op, time_left).map_ok(move |(reply, remote_leader)| {
-            let give_back = lock.and_then(|lock| reply.outcome.give_back(&lock));
-            let grant = PendingGrant(give_back.map(|give_back| (self, remote_leader, give_back)));
-            Undelivered { grant, ..Undelivered::new(reply, &*self.node.host.clock) }
-        })
+    /// Guards the outcome of `op` if it is a new grant. `leader` is the node that made it, unless that is this one.
+    pub(super) fn pending_grant(&self, op: &Op, outcome: &Outcome, leader: Option<&Arc<Leader>>) -> PendingGrant<'_> {
+        let give_back = op.acquired_lock().and_then(|lock| outcome.give_back(lock));
+        PendingGrant(give_back.map(|give_back| (self, leader.cloned(), give_back)))
+    }
+
+    pub(super) fn undelivered<'a>(
+        &'a self,
+        reply: Reply,
+        received: ClockPair,
+        grant: PendingGrant<'a>,
+    ) -> Undelivered<'a> {
+        Undelivered { reply, clock: &*self.node.host.clock, received, grant }
     }
 }
 
@@ -51,6 +50,12 @@ impl<'a> Undelivered<'a> {
     #[must_use]
     pub fn peek(&self) -> &Reply {
         &self.reply
+    }
+
+    /// The reply, for a caller that has awaited nothing since it came.
+    pub(super) fn deliver_at_once(mut self) -> Reply {
+        self.grant.0 = None;
+        self.reply
     }
 
     /// The reply, with what is left of its hold now. It has to be written without a wait.

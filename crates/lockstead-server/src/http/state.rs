@@ -30,9 +30,11 @@ const LISTED_BYTES_PER_SECOND: u32 = 8_000_000;
 const SEARCHED_BYTES_PER_SECOND: u32 = 20_000_000;
 /// One batch has many searches. With this burst, they pause after a few milliseconds of CPU time.
 const SEARCH_BURST: Duration = Duration::from_millis(10);
-/// How many operations a node works on at once, of batches with acquires and again of the others. This bounds their
-/// memory, and how long other tasks wait behind them.
+/// How many operations of batches with acquires a node works on at once. This bounds their memory, and how long other
+/// tasks wait behind them.
 const BATCH_OPERATIONS_IN_FLIGHT_MAX: usize = 4_096;
+/// The same for the other batches. A million locks need this many renewals under way if a commit takes 120 ms.
+const HOLDERS_OPERATIONS_IN_FLIGHT_MAX: usize = 16_384;
 /// How many changes of the membership may be open at a node. They have no place in the waiting room, so that an operator
 /// can act while it is full.
 const CHANGES_MAX: usize = 32;
@@ -79,7 +81,7 @@ impl<N: Locks> Shared<N> {
     ) -> Self {
         Self {
             batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
-            holders_batch_permits: Semaphore::new(BATCH_OPERATIONS_IN_FLIGHT_MAX),
+            holders_batch_permits: Semaphore::new(HOLDERS_OPERATIONS_IN_FLIGHT_MAX),
             change_permits: Semaphore::new(CHANGES_MAX),
             pager: Pager::new(LISTED_BYTES_PER_SECOND),
             searches: Pager::new(SEARCHED_BYTES_PER_SECOND).with_burst(SEARCH_BURST),

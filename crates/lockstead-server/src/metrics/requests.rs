@@ -64,8 +64,14 @@ impl RequestMetrics {
     }
 
     pub(crate) fn count_http(&self, route: &'static str, status: StatusCode, took: Duration) {
-        self.http_requests.get_or_create(&RequestLabels { route, code: status.as_u16() }).inc();
-        self.request_seconds.get_or_create(&RouteLabels { route }).observe(took.as_secs_f64());
+        self.count_alike((route, status), 1, took);
+    }
+
+    /// Counts this many responses with the same route, status and time.
+    pub(crate) fn count_alike(&self, (route, status): (&'static str, StatusCode), count: usize, took: Duration) {
+        self.http_requests.get_or_create(&RequestLabels { route, code: status.as_u16() }).inc_by(count as u64);
+        let (histogram, seconds) = (self.request_seconds.get_or_create(&RouteLabels { route }), took.as_secs_f64());
+        (0..count).for_each(|_| histogram.observe(seconds));
     }
 
     /// Counts a reply. `command` must come from a fixed set, or clients could create any number of series.

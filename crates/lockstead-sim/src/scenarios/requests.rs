@@ -26,6 +26,27 @@ fn a_grant_that_reaches_nobody_is_given_back_at_whichever_moment_its_caller_leav
 }
 
 #[test]
+fn a_batch_is_one_entry_and_all_its_grants_are_given_back_at_whichever_moment_its_caller_leaves() {
+    play(Plan { latency_ms: 5, tick_ms: 60_000, ..Plan::plain(3) }, async |stage| {
+        for at in [stage.leader(), stage.followers()[0]] {
+            for patience_ms in 1..=40 {
+                let names = [1, 2, 3].map(|number| format!("{at}/{patience_ms}/{number}"));
+                let wishes = names.iter().map(|name| stage.wish(name, LONG_TTL_MS, 0));
+                let requests = wishes.map(|wish| (Some(wish.serial), Op::Acquire(wish.acquire))).collect();
+                let call = Call { patience_ms, held_back_ms: Some(5), ..Call::to(at, TIME_LEFT_MS) };
+                let before = stage.world.judge.lock().committed();
+                let replies = stage.client.send_together(call, &Caller::Trusted, requests).await;
+                sleep_ms(80).await;
+                let is_answered = replies.iter().all(Result::is_ok);
+                assert_eq!(names.each_ref().map(|name| stage.is_held(name)), [is_answered; 3], "{names:?}");
+                assert!(is_answered || patience_ms < 40, "{replies:?}");
+                assert!(!is_answered || stage.world.judge.lock().committed() == before + 1, "{names:?}");
+            }
+        }
+    });
+}
+
+#[test]
 fn a_waiter_that_leaves_is_skipped_at_the_leader_and_behind_a_follower() {
     play(Plan::plain(3), async |stage| {
         for at in [stage.leader(), stage.followers()[0]] {

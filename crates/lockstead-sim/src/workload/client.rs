@@ -3,19 +3,17 @@
 use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::time::Duration;
 
-use lockstead_core::{Caller, HolderView, LockKey, Op, Outcome};
-use lockstead_raft::{Replica, Reply, SubmitError};
-use lockstead_server::settle_swap;
+use lockstead_core::{Acquire, Caller, Get, HolderView, LockKey, Op, Outcome};
+use lockstead_raft::{Reply, SubmitError};
 
-use super::{Kind, LOCK_PREFIX, lock};
+use super::serve::{Sent, Served, serve};
+use super::{Kind, LOCK_PREFIX, lock, plain_acquire};
 use crate::dice::Dice;
-use crate::judge::{Serial, SharedJudge, TryEnd, TryNumber, Visit, short};
+use crate::judge::{Serial, short};
 use crate::report::Topic;
 use crate::tally::Rare;
-use crate::trace::{count, note, now};
+use crate::trace::{count, note};
 use crate::world::{NoResponse, World, sleep_ms};
 
 /// The least chance of the run's favourite kind of request, in percent.
@@ -47,9 +45,6 @@ pub(crate) enum Undecided {
     NoEffect,
     Unknown,
 }
-
-/// Tells the judge when a node drops an acquire without having passed a decision on.
-struct Unanswered(SharedJudge, Option<TryNumber>);
 
 impl Call {
     /// A call whose client outwaits the node.
@@ -115,15 +110,67 @@ impl Client {
         by: &Caller,
         op: Op,
     ) -> Result<Reply, Undecided> {
+        let mut requests = self.companions(call, by, &op);
+        let position = self.dice.pick(&(0..=requests.len()).collect::<Vec<_>>());
+        requests.insert(position, (serial, op));
+        self.send_together(call, by, requests).await.swap_remove(position)
+    }
+
+    /// The other requests of a batch: reads, which are repeated after an unknown outcome, and acquires, which are not.
+    fn companions(&self, call: Call, by: &Caller, op: &Op) -> Vec<Sent> {
+        let may_wait = matches!(op, Op::Swap(_) | Op::Acquire(Acquire { wait_ms: 1.., .. }));
+        if call.held_back_ms.is_none()
+            || !self.world.plan.kinds.contains(&Kind::Batch)
+            || *by != Caller::Trusted
+            || may_wait
+        {
+            return Vec::new();
+        }
+        let companion = |_| {
+            if self.dice.percent(50) {
+                return (None, Op::Get(Get { lock: self.any_lock() }));
+            }
+            let acquire = plain_acquire(self.any_lock(), self.dice.magnitude(100..=1_000));
+            let wish = self.register(acquire, (Caller::Trusted, None), Vec::new());
+            (Some(wish.serial), Op::Acquire(wish.acquire))
+        };
+        (0..self.dice.within(0..=3)).map(companion).collect()
+    }
+
+    /// Sends one try of each of these requests. Several need a call that is held back.
+    pub(crate) async fn send_together(
+        &self,
+        call: Call,
+        by: &Caller,
+        requests: Vec<Sent>,
+    ) -> Vec<Result<Reply, Undecided>> {
         let (Call { number, patience_ms, .. }, judge) = (call, &self.world.judge);
-        let topic = Topic::Locks(op.locks().cloned().collect());
-        let who = serial.map_or("somebody".to_owned(), |serial| format!("request {serial}"));
-        note(topic.clone(), format!("{who} to m{number}: {}", asked(&op)));
-        judge.lock().note_sent(serial, &op);
-        let work = |replica| serve(replica, judge.clone(), call, serial, by.clone(), op.clone());
-        let (text, result) = match self.world.call(number, patience_ms, work).await {
+        for (serial, op) in &requests {
+            note(topic_of(op), format!("{} to m{number}: {}", who(*serial), asked(op)));
+            judge.lock().note_sent(*serial, op);
+        }
+        let work = |replica| serve(replica, judge.clone(), call, by.clone(), requests.clone());
+        let responses = match self.world.call(number, patience_ms, work).await {
+            Ok(responses) => responses.into_iter().map(Ok).collect(),
+            Err(why) => vec![Err(why); requests.len()],
+        };
+        if responses.iter().filter(|it| matches!(it, Ok(Ok((reply, _))) if reply.outcome.grant().is_some())).count() > 1
+        {
+            count(Rare::SeveralTogether);
+        }
+        requests.iter().zip(responses).map(|(sent, response)| self.take_in(number, sent, response)).collect()
+    }
+
+    fn take_in(
+        &self,
+        number: usize,
+        (serial, op): &Sent,
+        response: Result<Served, NoResponse>,
+    ) -> Result<Reply, Undecided> {
+        let judge = &self.world.judge;
+        let (text, result) = match response {
             Ok(Ok((reply, visit))) => {
-                judge.lock().check_reply(&op, visit, &reply.outcome);
+                judge.lock().check_reply(op, visit, &reply.outcome);
                 (answered(&reply), Ok(reply))
             }
             Ok(Err(why @ SubmitError::OutcomeUnknown)) => {
@@ -135,11 +182,14 @@ impl Client {
             Err(why) => (format!("{why:?}"), Err(Undecided::NoEffect)),
         };
         if result != Err(Undecided::Unknown) {
-            judge.lock().note_settled(&op);
+            judge.lock().note_settled(op);
         }
         // A retry must find its grant under any name of a pool, so these responses are lost more often.
-        let is_lost = self.dice.percent(self.world.plan.mishap_percent * if is_for_pool(&op) { 20 } else { 2 });
-        note(topic, format!("m{number} to {who}: {text}{}", if is_lost { ", which is lost" } else { "" }));
+        let is_lost = self.dice.percent(self.world.plan.mishap_percent * if is_for_pool(op) { 20 } else { 2 });
+        note(
+            topic_of(op),
+            format!("m{number} to {}: {text}{}", who(*serial), if is_lost { ", which is lost" } else { "" }),
+        );
         if is_lost { Err(Undecided::Unknown) } else { result }
     }
 
@@ -149,48 +199,12 @@ impl Client {
     }
 }
 
-/// Does with a request what the HTTP or Redis server would. It runs in the node's process.
-async fn serve(
-    replica: Arc<Replica>,
-    judge: SharedJudge,
-    call: Call,
-    serial: Option<Serial>,
-    by: Caller,
-    op: Op,
-) -> Result<(Reply, Visit), SubmitError> {
-    let number = match (&op, serial) {
-        (Op::Acquire(acquire), Some(serial)) => Some(judge.lock().try_arrives(serial, replica.id(), acquire.clone())),
-        _ => None,
-    };
-    let (mut unanswered, arrived) = (Unanswered(judge.clone(), number), now());
-    let decided = |error: Option<&SubmitError>| {
-        let end = if error == Some(&SubmitError::OutcomeUnknown) { TryEnd::Unknown } else { TryEnd::Settled };
-        number.inspect(|number| judge.lock().try_ends(*number, end));
-        Visit { serial, number, arrived, decided: now() }
-    };
-    let time_left = Duration::from_millis(call.time_left_ms);
-    let (visit, reply) = if let Op::Swap(swap) = &op {
-        let outcome = settle_swap(&replica, &by, swap).await;
-        (decided(outcome.as_ref().err()), Reply { outcome: outcome?, waited_ms: 0 })
-    } else if let Some(held_back_ms) = call.held_back_ms {
-        let reply = replica.submit_undelivered(by, op, time_left).await;
-        let (visit, reply) = (decided(reply.as_ref().err()), reply?);
-        sleep_ms(held_back_ms).await;
-        (visit, reply.deliver()?)
-    } else {
-        let reply = replica.submit(by, op, time_left).await;
-        (decided(reply.as_ref().err()), reply?)
-    };
-    unanswered.1 = None;
-    Ok((reply, visit))
+fn topic_of(op: &Op) -> Topic {
+    Topic::Locks(op.locks().cloned().collect())
 }
 
-impl Drop for Unanswered {
-    fn drop(&mut self) {
-        if let Some(number) = self.1 {
-            self.0.lock().try_is_abandoned(number);
-        }
-    }
+fn who(serial: Option<Serial>) -> String {
+    serial.map_or("somebody".to_owned(), |serial| format!("request {serial}"))
 }
 
 fn is_for_pool(op: &Op) -> bool {

@@ -7,6 +7,7 @@ mod jobs;
 mod keys;
 mod reader;
 mod redis;
+mod serve;
 mod wish;
 
 use std::cell::{Cell, RefCell};
@@ -54,7 +55,7 @@ pub(crate) enum Kind {
     Done,
     /// Two copies of an acquire are under way at once.
     Copy,
-    /// A node holds replies back, as in an HTTP batch.
+    /// Requests travel together, and a node holds their replies back, as in an HTTP batch.
     Batch,
     /// A proxy delivers a copy of an acquire late, and callers cancel their request ids.
     Cancel,

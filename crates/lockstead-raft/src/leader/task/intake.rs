@@ -12,7 +12,7 @@ use crate::leader::flights::Sender;
 use crate::leader::queue::{Note, QueuedRequest};
 use crate::metrics::PartOfWait;
 
-/// The most requests that one call of `take_requests` takes from the queue.
+/// About the most requests that one call of `take_requests` takes from the queue.
 const REQUESTS_AT_ONCE: usize = 4_096;
 /// The longest time for which the task yields to other tasks before it decides a round.
 const LET_OTHERS_SEND_MAX: Duration = Duration::from_micros(500);
@@ -49,8 +49,8 @@ impl LeaderTask<'_> {
                 flight = self.flights.landed() => self.deliver(flight?),
                 () = self.term.lost() => return Err(TermEnd::TermLost),
                 () = std::future::ready(()), if is_now => break,
-                Some(request) = self.inbox.requests.recv(), if self.taken < self.node.host.bounds.round_requests => {
-                    self.take_request(request);
+                Some(requests) = self.inbox.requests.recv(), if self.taken < self.node.host.bounds.round_requests => {
+                    self.take(requests);
                     self.take_requests();
                 }
                 Some(note) = self.inbox.notes.recv() => self.take_note(note),
@@ -99,9 +99,11 @@ impl LeaderTask<'_> {
     }
 
     fn take_requests(&mut self) {
-        for _ in 0..REQUESTS_AT_ONCE {
-            let Ok(request) = self.inbox.requests.try_recv() else { break };
-            self.take_request(request);
+        let mut count = 0;
+        while count < REQUESTS_AT_ONCE {
+            let Ok(requests) = self.inbox.requests.try_recv() else { break };
+            count += requests.len();
+            self.take(requests);
         }
     }
 
@@ -127,7 +129,7 @@ impl LeaderTask<'_> {
             tokio::select! {
                 biased;
                 () = self.term.lost() => return Err(TermEnd::TermLost),
-                Some(request) = self.inbox.requests.recv() => self.take_request(request),
+                Some(requests) = self.inbox.requests.recv() => self.take(requests),
                 () = &mut end => {
                     self.linger.missed();
                     break;
@@ -146,8 +148,8 @@ impl LeaderTask<'_> {
             tokio::select! {
                 biased;
                 () = self.term.lost() => return Err(TermEnd::TermLost),
-                Some(request) = self.inbox.requests.recv() => {
-                    self.take_request(request);
+                Some(requests) = self.inbox.requests.recv() => {
+                    self.take(requests);
                     return Ok(());
                 }
                 Some(note) = self.inbox.notes.recv() => {
@@ -164,15 +166,15 @@ impl LeaderTask<'_> {
         }
     }
 
-    fn take_request(&mut self, request: QueuedRequest) {
-        if request.sender.is_withdrawn() {
-            return;
+    fn take(&mut self, requests: Vec<QueuedRequest>) {
+        for QueuedRequest { number, arrived, ends, by, op, sender: answer } in requests {
+            if !answer.is_withdrawn() {
+                self.taken += 1;
+                self.senders
+                    .insert(number, Sender { answer, lock: op.acquired_lock().cloned(), part: PartOfWait::of(&op) });
+                self.arbiter.submit(Request { number, arrived, ends, by, op });
+            }
         }
-        let QueuedRequest { number, arrived, ends, by, op, sender } = request;
-        self.taken += 1;
-        self.senders
-            .insert(number, Sender { answer: sender, lock: op.acquired_lock().cloned(), part: PartOfWait::of(&op) });
-        self.arbiter.submit(Request { number, arrived, ends, by, op });
     }
 
     fn take_note(&mut self, note: Note) {

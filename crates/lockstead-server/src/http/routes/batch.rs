@@ -1,6 +1,5 @@
 //! The route for batches. Each operation is parsed, decided and counted as if it were a request of its own.
 
-use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,7 +7,7 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode};
 use axum::routing::post;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use lockstead_api::{
     ACQUIRE_PATH, AcquireRequest, BATCH_OPERATIONS_MAX, BATCH_PATH, BatchAnswer, BatchBody, CANCEL_PATH, CancelRequest,
     ErrorBody, ErrorCode, Operation, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, Refusal, ReleaseRequest, RenewBody,
@@ -86,9 +85,9 @@ async fn batch<N: Node>(
     let _permits = take_permits(permits, operations.len(), deadline).await?;
     let queued = arrived.elapsed();
     let time_left = deadline.saturating_duration_since(Instant::now());
-    // Turn off tokio's cooperative yielding, so that all operations reach the leader's queue in one poll of this task.
-    // Those with a schedule wait for their turn to search.
-    let decided = unconstrained(join_all(operations.iter().map(|text| decide(&shared, &by, text, time_left)))).await;
+    // Turn off tokio's cooperative yielding, so that operations which travel alone reach the leader's queue in one poll of
+    // this task.
+    let decided = unconstrained(decide(&shared, &by, operations, time_left)).await;
 
     // Nothing may be awaited from here on (invariant 1 of the crate).
     let took = arrived.elapsed();
@@ -96,21 +95,25 @@ async fn batch<N: Node>(
     shared.gate.load.note_delay(queued + Duration::from_millis(waits_ms.max().unwrap_or(0)));
     let mut body = Vec::with_capacity(16 + 192 * decided.len());
     body.extend_from_slice(br#"{"answers":["#);
+    let mut counted = Vec::with_capacity(decided.len());
     for (number, (route, decided)) in decided.into_iter().enumerate() {
         let (status, part) = match decided.and_then(|(echo, reply)| deliver(echo, reply, body.len())) {
             Ok(part) => (StatusCode::OK, part),
             Err(refused) => response::error_parts(&refused.into()),
         };
-        let comma = if number == 0 { "" } else { "," };
-        let _infallible = write!(body, r#"{comma}{{"status":{},"body":"#, status.as_str());
-        body.extend_from_slice(&part);
-        body.push(b'}');
-        shared.metrics.requests.count_http(route, status, took);
+        let comma: &[u8] = if number == 0 { b"" } else { b"," };
+        for piece in [comma, br#"{"status":"#, status.as_str().as_bytes(), br#","body":"#, &part, b"}"] {
+            body.extend_from_slice(piece);
+        }
+        counted.push((route, status));
         if status == StatusCode::FORBIDDEN {
             shared.gate.log_forbidden(&by, sender, format!("POST {route}"));
         }
     }
     body.extend_from_slice(b"]}");
+    for alike in counted.chunk_by(PartialEq::eq) {
+        shared.metrics.requests.count_alike(alike[0], alike.len(), took);
+    }
     let mut response = response::json_bytes(StatusCode::OK, body);
     if is_of_holders {
         response.extensions_mut().insert(OfHolders);
@@ -142,30 +145,43 @@ async fn take_permits(
     })
 }
 
-/// Submits one operation. Returns the route that it would have as a request of its own, and its result.
+/// Submits the operations. Returns for each the route that it would have as a request of its own, and its result.
 async fn decide<'a, N: Node>(
     shared: &'a Shared<N>,
     by: &Caller,
-    text: &RawValue,
+    operations: Vec<Box<RawValue>>,
     time_left: Duration,
-) -> (&'static str, Result<(RequestEcho, Undelivered<'a>), Refused>) {
-    let (route, mut echo, checked) = match check(text, shared.config.ttl_ms_max) {
-        (route, Ok((echo, checked))) => (route, echo, checked),
-        (route, Err(error)) => return (route, Err(error.into())),
+) -> Vec<(&'static str, Result<(RequestEcho, Undelivered<'a>), Refused>)> {
+    let (mut plain, mut runs) = (Vec::with_capacity(operations.len()), Vec::new());
+    let sort = |text: Box<RawValue>| {
+        let (route, checked) = check(&text, shared.config.ttl_ms_max);
+        let sorted = checked.map(|(echo, checked)| {
+            let is_run = matches!(checked, Checked::Scheduled(..));
+            match checked {
+                Checked::Plain(Op::Release(release)) => plain.push(shared.release(release)),
+                Checked::Plain(op) => plain.push(op),
+                // These wait for their turn to search, and so travel alone.
+                Checked::Scheduled(scheduled, acquire) => {
+                    runs.push(Box::pin(async move { scheduled.acquire(shared, by.clone(), acquire).await }));
+                }
+            }
+            (echo, is_run)
+        });
+        (route, sorted.map_err(Refused::from))
     };
-    let reply = match checked {
-        Checked::Plain(op) => {
-            let op = if let Op::Release(release) = op { shared.release(release) } else { op };
-            shared.node.submit_undelivered(by.clone(), op, time_left).await.map_err(Refused::from)
-        }
-        Checked::Scheduled(scheduled, acquire) => {
-            Box::pin(scheduled.acquire(shared, by.clone(), acquire)).await.map(|(reply, run)| {
-                echo.run = Some(run);
-                reply
-            })
+    let sorted: Vec<_> = operations.into_iter().map(sort).collect();
+    let (plain, runs) = join(shared.node.submit_batch(by.clone(), plain, time_left), join_all(runs)).await;
+    let (mut plain, mut runs) = (plain.into_iter(), runs.into_iter());
+    let mut result_of = |(mut echo, is_run): (RequestEcho, bool)| {
+        if is_run {
+            let (reply, run) = runs.next().expect("one for each run")?;
+            echo.run = Some(run);
+            Ok((echo, reply))
+        } else {
+            Ok((echo, plain.next().expect("one for each other operation")?))
         }
     };
-    (route, reply.map(|reply| (echo, reply)))
+    sorted.into_iter().map(|(route, sorted)| (route, sorted.and_then(&mut result_of))).collect()
 }
 
 fn check(text: &RawValue, ttl_ms_max: u64) -> (&'static str, Result<(RequestEcho, Checked), ErrorBody>) {
