@@ -372,6 +372,16 @@ groups:
           summary: "{{ $labels.cluster }}: requests queue for {{ $value | humanizeDuration }} at {{ $labels.instance }}"
           runbook: docs/operations.md#overload
 
+      - alert: LocksteadRenewalsNearLimit
+        # The threshold is that of `lockstead status`. The value is a mean of 30 seconds already.
+        expr: lockstead_renewal_load_ratio{job="lockstead"} >= 0.7
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: renewals take {{ $value | humanizePercentage }} of the leader's capacity"
+          runbook: docs/operations.md#too-many-renewals
+
       - alert: LocksteadWaitingRoomFull
         expr: lockstead_waiting_room_used_ratio{job="lockstead"} >= 0.9
         for: 2m

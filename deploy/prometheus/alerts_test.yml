@@ -915,6 +915,24 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 20m
 
+  - name: renewals near the limit of one leader, and of another only for a moment
+    interval: 15s
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x40"
+      - series: lockstead_renewal_load_ratio{job="lockstead", cluster="main", instance="a:1"}
+        values: "0.69x10 0.7x10 0.3x20"
+      - series: lockstead_renewal_load_ratio{job="lockstead", cluster="main", instance="b:1"}
+        values: "0.3x13 1x2 0.3x25"
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 3m30s
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: [{labels: '{alertname="LocksteadRenewalsNearLimit", instance="a:1"}', value: 1}]
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+
   - name: many wait in one cluster, and a thousand in another
     interval: 15s
     input_series:

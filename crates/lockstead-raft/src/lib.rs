@@ -45,6 +45,7 @@ pub use identity::has_node;
 pub use lifecycle::{
     Backup, BackupError, BackupMember, Begun, LineageError, NewLineage, RecoverError, Recovered, RestoreError, recover,
 };
+pub use metrics::LeaderWork;
 pub use node::LeaderView;
 pub use replica::Replica;
 pub use requests::{Reply, Undelivered};

@@ -11,7 +11,9 @@ use lockstead_api::{
     SnapshotAnswer, UnhealthyMember, UpgradeAnswer,
 };
 use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
-use lockstead_raft::{Feed, LeaderView, NotReady, Replica, Reply, SnapshotError, SubmitError, Undelivered, wall_time};
+use lockstead_raft::{
+    Feed, LeaderView, LeaderWork, NotReady, Replica, Reply, SnapshotError, SubmitError, Undelivered, wall_time,
+};
 use prometheus_client::registry::Registry;
 
 /// The time limit for a linearizable read.
@@ -160,6 +162,11 @@ pub trait Admin: Clone + Send + Sync + 'static {
     /// As [`Replica::other_clusters`]. By default there are none.
     fn other_clusters(&self) -> BTreeMap<String, ClusterId> {
         BTreeMap::new()
+    }
+
+    /// As [`Replica::leader_work`]. By default there is none.
+    fn leader_work(&self) -> LeaderWork {
+        LeaderWork::default()
     }
 
     /// As [`Replica::readiness`].
@@ -318,6 +325,10 @@ impl Admin for Arc<Replica> {
 
     fn other_clusters(&self) -> BTreeMap<String, ClusterId> {
         Replica::other_clusters(self)
+    }
+
+    fn leader_work(&self) -> LeaderWork {
+        Replica::leader_work(self)
     }
 
     fn readiness(&self) -> Result<(), NotReady> {

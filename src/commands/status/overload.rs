@@ -1,4 +1,4 @@
-//! The lines of `status` about nodes that are overloaded.
+//! The lines of `status` about nodes that are overloaded, or nearly so by renewals.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,8 @@ use crate::output::escaped;
 
 #[derive(Deserialize)]
 struct View {
-    overload: Overload,
+    overload: Option<Overload>,
+    renewal_load_percent: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -29,20 +30,32 @@ struct Sender {
     count: u64,
 }
 
-/// One line for each of these nodes that is overloaded. Only a node itself knows that.
+/// The lines about these nodes. Only a node itself knows its load.
 pub(super) fn lines<'a>(views: impl Iterator<Item = &'a Reply<ClusterAnswer>>) -> Vec<String> {
-    let lines = views.filter_map(|view| Some((view.outcome.node_id, line(view.outcome.node_id, &view.body)?)));
-    lines.collect::<BTreeMap<_, _>>().into_values().collect()
+    let lines = views.map(|view| (view.outcome.node_id, lines_of(view.outcome.node_id, &view.body)));
+    lines.filter(|(_, lines)| !lines.is_empty()).collect::<BTreeMap<_, _>>().into_values().flatten().collect()
 }
 
-fn line(node: u64, view: &[u8]) -> Option<String> {
-    let Overload { queue_delay_ms, waiting_room_percent, busiest, most_waiting } =
-        serde_json::from_slice::<View>(view).ok()?.overload;
+fn lines_of(node: u64, view: &[u8]) -> Vec<String> {
+    let Ok(View { overload, renewal_load_percent }) = serde_json::from_slice(view) else { return Vec::new() };
+    let of_renewals = renewal_load_percent.map(|percent| {
+        format!(
+            "node {node} IS NEAR ITS LIMIT: renewals take {percent} % of its capacity. Beyond it, locks can expire \
+             under their holders. Use longer TTLs or fewer locks, or give the nodes more CPU."
+        )
+    });
+    overload.map(|overload| of_overload(node, overload)).into_iter().chain(of_renewals).collect()
+}
+
+fn of_overload(
+    node: u64,
+    Overload { queue_delay_ms, waiting_room_percent, busiest, most_waiting }: Overload,
+) -> String {
     let (busiest, most_waiting) = (sentence("Requests per second", &busiest), sentence("Waiting", &most_waiting));
-    Some(escaped(&format!(
+    escaped(&format!(
         "node {node} IS OVERLOADED: requests queue for {queue_delay_ms} ms, and its waiting room is \
          {waiting_room_percent} % full.{busiest}{most_waiting}"
-    )))
+    ))
 }
 
 fn sentence(title: &str, senders: &[Sender]) -> String {
@@ -56,7 +69,7 @@ fn sentence(title: &str, senders: &[Sender]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::line;
+    use super::lines_of;
 
     #[test]
     fn an_overloaded_node_gets_a_line_with_its_busiest_senders() {
@@ -66,7 +79,16 @@ mod tests {
         ], "most_waiting": [{"address": "10.0.3.9", "key": null, "places": 3700}]}}"#;
         let expected = "node 2 IS OVERLOADED: requests queue for 340 ms, and its waiting room is 99 % full. Requests per \
                         second: 18200 from 10.0.3.7 with key billing, 40 from ::1. Waiting: 3700 from 10.0.3.9.";
-        assert_eq!(line(2, view).unwrap(), expected);
-        assert_eq!(line(2, br#"{"node_id": 2}"#), None);
+        assert_eq!(lines_of(2, view), [expected]);
+        assert_eq!(lines_of(2, br#"{"node_id": 2}"#), [""; 0]);
+    }
+
+    #[test]
+    fn a_leader_near_its_limit_gets_a_line_without_being_overloaded() {
+        let lines = lines_of(1, br#"{"node_id": 1, "renewal_load_percent": 83}"#);
+        assert!(
+            matches!(&lines[..], [line] if line.starts_with("node 1 IS NEAR ITS LIMIT: renewals take 83 %")),
+            "{lines:?}"
+        );
     }
 }

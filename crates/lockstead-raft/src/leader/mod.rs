@@ -92,7 +92,7 @@ impl Leading {
         };
         self.announce_hold_off();
         queue.send_replace(Some(open_queue));
-        let end = task.serve().await;
+        let end = self.node.metrics.work.run(task.serve()).await;
         queue.send_replace(None);
         task.close();
         end

@@ -318,6 +318,7 @@ impl<'a> LeaderTask<'a> {
             self.node.metrics.commit_seconds.observe((self.last_applied_at - proposed_at).as_secs_f64());
         }
         self.linger.answered(round.answers.len(), self.taken + self.inbox.requests.len());
+        self.node.metrics.work.count(&round);
         self.node.metrics.expiries.inc_by(round.expired);
         self.node.metrics.compaction.restated.inc_by(round.restated);
         for (answer, sender) in round.answers.into_iter().zip(senders) {

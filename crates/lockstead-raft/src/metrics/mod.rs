@@ -14,6 +14,7 @@
 
 mod compaction;
 mod recent;
+mod work;
 
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ use prometheus_client::registry::{Registry, Unit};
 
 use self::compaction::CompactionMetrics;
 pub(crate) use self::recent::Recent;
+pub use self::work::LeaderWork;
+use self::work::WorkMeter;
 
 /// The codes of refusals. Each series starts at 0, because Prometheus's `increase()` can't see a counter's first value.
 const REFUSAL_CODES: [&str; 7] =
@@ -66,6 +69,7 @@ pub(crate) struct ReplicaMetrics {
     pub(crate) leader_changes: Counter,
     pub(crate) commit_seconds: Histogram,
     pub(crate) batch_records: Histogram,
+    pub(crate) work: WorkMeter,
     pub(crate) store: StoreMetrics,
     pub(crate) compaction: CompactionMetrics,
 }
@@ -124,6 +128,7 @@ impl ReplicaMetrics {
             leader_changes: Counter::default(),
             commit_seconds: Histogram::new(exponential_buckets(0.000_1, 2.0, 16)),
             batch_records: Histogram::new(exponential_buckets(1.0, 2.0, 12)),
+            work: WorkMeter::default(),
             store: StoreMetrics::new(),
             compaction: CompactionMetrics::default(),
         }

@@ -29,6 +29,7 @@ use crate::identity::Identity;
 use crate::leader::LocalLeader;
 use crate::lifecycle::{Backup, Begun, Founder, NewLineage, RestoreError};
 use crate::members::Members;
+use crate::metrics::LeaderWork;
 use crate::node::{LeaderView, Node};
 use crate::requests::{Reply, Requests, Undelivered};
 use crate::snapshots::{SnapshotError, Snapshots};
@@ -246,6 +247,12 @@ impl Replica {
     /// Reads the other members' clocks if this node has just started, and knows too few for [`Self::cluster_time`].
     pub async fn learn_cluster_time(&self) {
         self.vitals.learn_cluster_time().await;
+    }
+
+    /// What this node has done as leader since its start.
+    #[must_use]
+    pub fn leader_work(&self) -> LeaderWork {
+        self.node.metrics.work.read()
     }
 
     /// Adds this node's metrics to a registry.

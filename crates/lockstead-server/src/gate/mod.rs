@@ -8,10 +8,12 @@
 mod audit;
 mod load;
 mod rate_limit;
+mod renewal_load;
 mod waiting_room;
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lockstead_api::{ErrorBody, ErrorCode, key_hash};
@@ -25,6 +27,7 @@ pub(crate) use self::audit::AuditObject;
 use self::load::Load;
 pub(crate) use self::load::Overload;
 use self::rate_limit::RateLimit;
+use self::renewal_load::{RenewalLoad, Totals};
 pub(crate) use self::waiting_room::WaitPermit;
 use self::waiting_room::WaitingRoom;
 use crate::config::{ServerConfig, waits_max};
@@ -50,6 +53,7 @@ pub(crate) struct Gate<N> {
     requires_keys: bool,
     waiting_room: Arc<WaitingRoom>,
     pub(crate) load: Load,
+    renewal_percent: AtomicU64,
     unknown_keys: RateLimit,
     refusals: Arc<RateLimit>,
 }
@@ -61,6 +65,7 @@ impl<N: Locks> Gate<N> {
             requires_keys: config.tls.is_some(),
             waiting_room: Arc::new(WaitingRoom::new(waits_max(config.connections_max))),
             load: Load::default(),
+            renewal_percent: AtomicU64::new(0),
             unknown_keys: RateLimit::new(UNKNOWN_KEYS_PER_SECOND),
             refusals: Arc::new(RateLimit::new(REFUSALS_PER_SECOND)),
         }
@@ -145,7 +150,8 @@ impl<N: Locks> Gate<N> {
     where
         N: Admin,
     {
-        let mut warned_at: Option<Instant> = None;
+        let (mut warned_at, mut warned_of_renewals_at) = (None, None);
+        let mut renewal_load = RenewalLoad::default();
         loop {
             let began = Instant::now();
             while began.elapsed() < Duration::from_secs(1) {
@@ -161,14 +167,24 @@ impl<N: Locks> Gate<N> {
             let sync = Duration::from_micros(of_leader.and_then(|vitals| vitals.sync_us).unwrap_or(0));
             let delay = self.load.end_second(began.elapsed(), sync, &self.waiting_room, name_of);
             metrics.queue_delay.set(delay.as_secs_f64());
-            metrics.waiting_room_used.set(f64::from(u32::try_from(room_percent).unwrap_or(100)) / 100.0);
-            if warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARN_INTERVAL)
-                && let Some(words) = self.load.overload().as_ref().map(Overload::in_words)
-            {
-                warned_at = Some(Instant::now());
-                warn!("{words}");
-            }
+            metrics.waiting_room_used.set(ratio(room_percent));
+            warn_rarely(&mut warned_at, self.load.overload().as_ref().map(Overload::in_words));
+
+            let totals =
+                Totals { at: Instant::now(), work: self.node.leader_work(), threads_busy: workers.busy_time() };
+            let renewal_percent = renewal_load.percent_at(totals);
+            self.renewal_percent.store(renewal_percent, Ordering::Relaxed);
+            metrics.renewal_load.set(ratio(renewal_percent));
+            let in_words = |percent| {
+                format!("renewals take {percent} % of this leader's capacity: use longer TTLs, or fewer locks")
+            };
+            warn_rarely(&mut warned_of_renewals_at, self.high_renewal_load().map(in_words));
         }
+    }
+
+    /// How much of this node's capacity renewals take, in percent; `None` unless that is near the limit.
+    pub(crate) fn high_renewal_load(&self) -> Option<u64> {
+        Some(self.renewal_percent.load(Ordering::Relaxed)).filter(|percent| *percent >= renewal_load::PERCENT_MAX)
     }
 
     /// Begins the audit line of a request. `None` if the caller has no valid key, because anybody could fill the log
@@ -195,5 +211,16 @@ impl<N: Locks> Gate<N> {
     /// Whether the rate limit allows one more log line about a refused request.
     pub(crate) fn may_log_refusal(&self) -> bool {
         self.refusals.allow()
+    }
+}
+
+fn ratio(percent: u64) -> f64 {
+    f64::from(u32::try_from(percent).unwrap_or(100)) / 100.0
+}
+
+fn warn_rarely(warned_at: &mut Option<Instant>, words: Option<String>) {
+    if let Some(words) = words.filter(|_| warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARN_INTERVAL)) {
+        *warned_at = Some(Instant::now());
+        warn!("{words}");
     }
 }

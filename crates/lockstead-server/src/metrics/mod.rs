@@ -45,6 +45,8 @@ pub(crate) struct Metrics {
     pub(crate) queue_delay: Gauge<f64, AtomicU64>,
     /// From 0 to 1.
     pub(crate) waiting_room_used: Gauge<f64, AtomicU64>,
+    /// From 0 to 1.
+    pub(crate) renewal_load: Gauge<f64, AtomicU64>,
     pub(crate) disk: DiskMetrics,
     /// The lists of jobs use it too.
     pub(crate) overdue: Arc<Overdue>,
@@ -68,10 +70,13 @@ impl Metrics {
         prefixed.register_with_unit("queue_delay", text, Unit::Seconds, queue_delay.clone());
         let text = "How full the room for waiters and watches is, or one API key's half of it";
         prefixed.register("waiting_room_used_ratio", text, waiting_room_used.clone());
+        let renewal_load = Gauge::<f64, AtomicU64>::default();
+        let text = "How much of this leader's capacity renewals have taken in the last 30 seconds";
+        prefixed.register("renewal_load_ratio", text, renewal_load.clone());
         let disk = DiskMetrics::default();
         prefixed.register_collector(Box::new(disk.clone()));
         let registry = Arc::new(Mutex::new(registry));
-        Self { registry, requests, connections, watchers, queue_delay, waiting_room_used, disk, overdue }
+        Self { registry, requests, connections, watchers, queue_delay, waiting_room_used, renewal_load, disk, overdue }
     }
 
     /// The current values, in the `OpenMetrics` text format.

@@ -7,6 +7,7 @@
 
 use std::future::Future;
 use std::io;
+use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -57,6 +58,14 @@ impl Workers {
         if self.second.metrics().num_alive_tasks() > 0 {
             let _ended = self.second.spawn(async {}).await;
         }
+    }
+
+    /// For how long the threads of the caller's runtime and of the second have been busy, divided by the threads of one.
+    pub(crate) fn busy_time(&self) -> Duration {
+        let runtimes = [Handle::current().metrics(), self.second.metrics()];
+        let each =
+            runtimes.iter().flat_map(|it| (0..it.num_workers()).map(|worker| it.worker_total_busy_duration(worker)));
+        each.sum::<Duration>() / u32::try_from(runtimes[0].num_workers()).unwrap_or(u32::MAX)
     }
 
     /// Waits until all connections have ended.

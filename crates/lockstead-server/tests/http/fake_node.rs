@@ -10,7 +10,7 @@ use lockstead_core::{
     Caller, ClusterId, Fence, Grant, HolderView, Keys, Metadata, Mode, Op, Outcome, OwnerName, Table, TermsView, Token,
     Ttl, Waits, WallTime,
 };
-use lockstead_raft::{LeaderView, NotReady, Reply, SnapshotError, SubmitError};
+use lockstead_raft::{LeaderView, LeaderWork, NotReady, Reply, SnapshotError, SubmitError};
 use lockstead_server::{Admin, Locks};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -55,6 +55,7 @@ pub(crate) struct Known {
     pub(crate) members_asked: Vec<MemberRequest>,
     pub(crate) snapshot: Result<SnapshotAnswer, SnapshotError>,
     pub(crate) backup: Result<Vec<u8>, SubmitError>,
+    pub(crate) work: LeaderWork,
 }
 
 impl FakeNode {
@@ -72,6 +73,7 @@ impl FakeNode {
             members_asked: Vec::new(),
             snapshot: Err(SnapshotError::NoLeader),
             backup: Err(SubmitError::CatchingUp),
+            work: LeaderWork::default(),
         };
         let node = Self { scripts: Arc::new(Mutex::new(scripts.into())), known: Arc::new(Mutex::new(known)), events };
         (node, receiver)
@@ -147,6 +149,10 @@ impl Admin for FakeNode {
 
     fn back_up(&self) -> Result<Vec<u8>, SubmitError> {
         self.known.lock().unwrap().backup.clone()
+    }
+
+    fn leader_work(&self) -> LeaderWork {
+        self.known.lock().unwrap().work
     }
 
     fn view(&self) -> ClusterAnswer {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lockstead_raft::Reply;
+use lockstead_raft::{LeaderWork, Reply};
 use serde_json::Value;
 use tokio::time::sleep;
 
@@ -37,4 +37,20 @@ async fn a_lasting_delay_shows_in_the_view_and_the_metrics_but_a_wait_for_a_lock
 
     sleep(Duration::from_secs(3)).await;
     assert_eq!(overload(&server).await, Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_near_the_limit_show_in_the_view_and_the_metrics_until_they_ease() {
+    let server = Server::start(Vec::new()).await;
+    let percent = async || {
+        serde_json::from_str::<Value>(&server.get("/v1/admin/cluster").await.body).unwrap()["renewal_load_percent"]
+            .take()
+    };
+    sleep(Duration::from_secs(2)).await;
+    server.node.known.lock().unwrap().work = LeaderWork { busy: Duration::from_secs(24), requests: 9, renewals: 9 };
+    sleep(Duration::from_secs(2)).await;
+    assert_eq!(percent().await, 80);
+    assert!(server.get("/metrics").await.body.contains("lockstead_renewal_load_ratio 0.8\n"));
+    sleep(Duration::from_secs(33)).await;
+    assert_eq!(percent().await, Value::Null);
 }

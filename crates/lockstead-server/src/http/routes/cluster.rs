@@ -110,9 +110,12 @@ struct View {
     /// Absent unless the answering node is overloaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     overload: Option<Overload>,
+    /// How much of the answering node's capacity as leader renewals have taken in the last 30 seconds. Absent below 70.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    renewal_load_percent: Option<u64>,
 }
 
-async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
+async fn cluster<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     // Read in this order, so that a node that has just founded a cluster never looks empty and idle.
     let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
@@ -122,6 +125,7 @@ async fn cluster<N: Admin>(State(shared): State<Arc<Shared<N>>>, request: Reques
         successors: shared.node.successors(),
         other_clusters: shared.node.other_clusters().into_iter().map(|(at, id)| (at, id.to_string())).collect(),
         overload: shared.gate.load.overload(),
+        renewal_load_percent: shared.gate.high_renewal_load(),
         cluster,
         bootstrapping,
     };
