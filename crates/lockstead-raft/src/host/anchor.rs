@@ -8,11 +8,12 @@
 //! 2. A loss is final.
 //! 3. Only a path that is missing or leads elsewhere is a loss. Other errors are those of the write that follows.
 
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+
+use super::platform::{Inode, inode_at, inode_of};
 
 const MISSING: &str = "was deleted, moved, or covered by a mount";
 
@@ -30,13 +31,11 @@ struct Pin {
     opened: Option<(File, Inode)>,
 }
 
-type Inode = (u64, u64);
-
 impl Anchor {
     /// From now on, the path has to lead to the file or directory to which it leads now. Blocks.
     pub(crate) fn pin(&self, path: &Path) -> io::Result<()> {
         let file = File::open(path)?;
-        let inode = inode(&file.metadata()?);
+        let inode = inode_of(&file.metadata()?);
         self.add(Pin { path: path.to_owned(), opened: Some((file, inode)) });
         Ok(())
     }
@@ -75,8 +74,8 @@ impl Anchor {
 
 impl Pin {
     fn loss(&self) -> Option<String> {
-        let what = match self.path.metadata() {
-            Ok(found) if self.opened.as_ref().is_some_and(|(_, opened)| *opened != inode(&found)) => {
+        let what = match inode_at(&self.path) {
+            Ok(found) if self.opened.as_ref().is_some_and(|(_, opened)| *opened != found) => {
                 "was replaced, or covered by a mount"
             }
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => MISSING,
@@ -88,10 +87,6 @@ impl Pin {
 
 fn loss_of(path: &Path, what: &str) -> String {
     format!("its data is lost: while it ran, {} {what}", path.display())
-}
-
-fn inode(metadata: &Metadata) -> Inode {
-    (metadata.dev(), metadata.ino())
 }
 
 #[cfg(test)]
