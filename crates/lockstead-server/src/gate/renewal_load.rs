@@ -20,7 +20,7 @@ const WINDOW: Duration = Duration::from_secs(30);
 pub(super) struct Totals {
     pub(super) at: Instant,
     pub(super) work: LeaderWork,
-    /// The busy time of the worker threads, divided by the number of cores.
+    /// The busy time of the worker threads, divided by their number in one runtime.
     pub(super) threads_busy: Duration,
 }
 
