@@ -32,11 +32,13 @@ use crate::units::{Fence, LeaseTime, Ttl};
 pub use holders::Holders;
 pub(crate) use holders::{Lookup, TokenBytes};
 use names::Names;
+use orders::Orders;
 use recent::Recent;
 use slots::{Left, Slot, Slots};
 
 mod holders;
 mod names;
+mod orders;
 mod recent;
 mod slots;
 
@@ -60,8 +62,7 @@ pub struct Table {
     slots: Slots,
     /// The slot of each hold's first lock.
     fences: BTreeMap<Fence, Slot>,
-    deadlines: BTreeSet<(LeaseTime, Fence)>,
-    statements: BTreeSet<(u64, Fence)>,
+    orders: Orders,
     /// Derived: the holds of Redis clients.
     of_redis: BTreeSet<Fence>,
     /// Derived: what restating every live record would take.
@@ -149,7 +150,7 @@ impl Table {
                 Record::EndedBy(swap) => ended_by = Some(swap),
             }
         }
-        assert_eq!(self.deadlines.len(), self.statements.len(), "invariant 3 of the table");
+        assert!(self.orders.have(self.fences.len()), "invariant 3 of the table");
         Applied::Done
     }
 
@@ -198,7 +199,7 @@ impl Table {
     /// If an entry after `last_applied` was applied.
     #[must_use]
     pub fn snapshot_index(&self, last_applied: u64) -> u64 {
-        let Some((stated_at, ..)) = self.statements.first() else { return last_applied };
+        let Some((stated_at, ..)) = self.orders().statements.first() else { return last_applied };
         assert!(*stated_at <= last_applied, "invariant 4 of the table: a statement after the last applied entry");
         stated_at.saturating_sub(1)
     }
@@ -207,7 +208,7 @@ impl Table {
     /// without live records.
     #[must_use]
     pub fn oldest_statement(&self) -> Option<u64> {
-        self.statements.first().map(|(stated_at, ..)| *stated_at)
+        self.orders().statements.first().map(|(stated_at, ..)| *stated_at)
     }
 
     /// Bytes that all live records would take in the log, each restated once.
@@ -327,7 +328,7 @@ impl Table {
     /// Live records: holds and cooldowns.
     #[must_use]
     pub fn live_records(&self) -> usize {
-        self.deadlines.len()
+        self.fences.len()
     }
 
     /// The places that they take: one for each record and each of its locks.
@@ -357,26 +358,33 @@ impl Table {
     /// When the next of what is in force ends: a live hold by its deadline, or the hold-off.
     #[must_use]
     pub fn next_end(&self) -> Option<LeaseTime> {
-        let deadline = self.deadlines.first().map(|(deadline, ..)| *deadline);
+        let deadline = self.orders().deadlines.first().map(|(deadline, ..)| *deadline);
         deadline.into_iter().chain(self.hold_off_end()).min()
     }
 
     /// Live holds whose deadline is at or before `now`, earliest first.
     pub fn expired(&self, now: LeaseTime) -> impl Iterator<Item = (&LockKey, Fence)> {
-        let until_now = self.deadlines.iter().take_while(move |(deadline, ..)| *deadline <= now);
+        let until_now = self.orders().deadlines.iter().take_while(move |(deadline, ..)| *deadline <= now);
         until_now.map(|(_, fence)| (&self.hold_of(*fence).lock, *fence))
     }
 
     /// Live holds in the order of their newest statements, the oldest first. The first ones hold the snapshot index
     /// back.
     pub fn by_statement(&self) -> impl Iterator<Item = (u64, &LockKey, Fence)> {
-        self.statements.iter().map(|(stated_at, fence)| (*stated_at, &self.hold_of(*fence).lock, *fence))
+        self.orders().statements.iter().map(|(stated_at, fence)| (*stated_at, &self.hold_of(*fence).lock, *fence))
     }
 
     /// Log index of the newest statement of a hold.
     #[must_use]
     pub fn stated_at(&self, lock: &LockKey, fence: Fence) -> Option<u64> {
         self.holders(lock)?.stated(fence).map(|(_, index)| index)
+    }
+
+    fn orders(&self) -> &orders::Built {
+        self.orders.read(self.fences.iter().map(|(fence, slot)| {
+            let (hold, stated_at) = self.slots.of(*slot).stated(*fence).expect("invariant 3 of the table");
+            (*fence, hold.deadline, stated_at)
+        }))
     }
 
     fn hold_of(&self, fence: Fence) -> &Hold {
@@ -406,8 +414,7 @@ impl Table {
         let slot = *self.fences.get(&fence)?;
         let before = self.slots.of(slot).get(fence).filter(|hold| hold.cooldown.is_none())?;
         self.live_bytes -= before.timing_bytes();
-        self.deadlines.remove(&(before.deadline, fence));
-        self.deadlines.insert((deadline, fence));
+        self.orders.retime(fence, before.deadline, deadline);
         let further: Vec<_> = before.terms().further().filter_map(|lock| self.locks.get(lock, &self.slots)).collect();
         for slot in further {
             self.slots.of_mut(slot).retime(fence, ttl, deadline);
@@ -452,8 +459,7 @@ impl Table {
         }
         if is_first {
             self.fences.insert(fence, slot);
-            self.deadlines.insert((deadline, fence));
-            self.statements.insert((index, fence));
+            self.orders.insert((fence, deadline, index));
             if is_redis {
                 self.of_redis.insert(fence);
             }
@@ -506,8 +512,7 @@ impl Table {
         if hold.lock == *lock {
             self.live_bytes -= Record::restated_bytes(hold);
             self.fences.remove(&hold.fence);
-            self.deadlines.remove(&(hold.deadline, hold.fence));
-            self.statements.remove(&(stated_at, hold.fence));
+            self.orders.remove((hold.fence, hold.deadline, stated_at));
             if hold.is_redis() {
                 self.of_redis.remove(&hold.fence);
             }

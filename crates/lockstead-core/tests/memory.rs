@@ -69,6 +69,7 @@ fn resident_bytes() -> u64 {
 #[test]
 fn a_held_lock_takes_less_than_its_share_of_memory_for_good() {
     let mut table = Table::default();
+    assert_eq!(table.next_end(), None, "a table keeps its orders once they are read");
     apply(&mut table, 0..100_000, |number| Record::Hold(hold(number, 60_000 + number)));
     let before_bytes = resident_bytes();
     apply(&mut table, 100_000..200_000, |number| Record::Hold(hold(number, 60_000 + number)));

@@ -316,12 +316,14 @@ proptest! {
     }
 
     #[test]
-    fn the_orders_and_counts_are_those_of_the_holds(history in history()) {
-        let mut table = Table::default();
-        replay(&mut table, &history, 1, history.len() as u64);
+    fn the_orders_and_counts_are_those_of_the_holds(history in history(), first_read in any::<prop::sample::Index>()) {
+        let (mut table, first_read) = (Table::default(), first_read.index(history.len() + 1) as u64);
+        replay(&mut table, &history, 1, first_read);
+        let _ = table.next_end();
+        replay(&mut table, &history, first_read + 1, history.len() as u64);
         let mut deadlines: Vec<_> = table.all_holds().map(|hold| (hold.deadline, hold.fence, hold.lock.clone())).collect();
         deadlines.sort();
-        let ordered = table.deadlines.iter().map(|(deadline, fence)| (*deadline, *fence, table.hold_of(*fence).lock.clone()));
+        let ordered = table.orders().deadlines.iter().map(|(deadline, fence)| (*deadline, *fence, table.hold_of(*fence).lock.clone()));
         prop_assert_eq!(deadlines, ordered.collect::<Vec<_>>());
         // Histories of this test grant one fence in several locks, which no arbiter does.
         prop_assert_eq!(table.locks("", "").map(|(lock, _)| table.holds(lock).len()).sum::<usize>(), table.live_records());

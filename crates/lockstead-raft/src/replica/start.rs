@@ -32,7 +32,7 @@ use crate::node::{DataDir, Node};
 use crate::peer::{CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position, RaftPort};
 use crate::requests::Requests;
 use crate::snapshots::Snapshots;
-use crate::store::{LogStore, StateMachine};
+use crate::store::{LogStore, Machine, StateMachine};
 use crate::types::Member;
 use crate::vitals::VitalsPoll;
 
@@ -178,6 +178,8 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     });
     // openraft has now replayed what this node had applied before its start, so later events are new.
     machine.lock().feed.begin_lock_log(lock_log);
+    // The first read of the table's orders sorts all holds, which must not hold up a node that serves.
+    machine.with(Machine::next_snapshot_index);
     network.dial_after(admission(&raft));
     let pause = heartbeat_pause(&raft, timing);
     network.pause_heartbeats(match bug {
