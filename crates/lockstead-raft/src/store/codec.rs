@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Buf;
-use lockstead_core::encoding;
+use lockstead_core::{Level, encoding};
 use openraft::EntryPayload;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,6 +25,8 @@ const FACT_HEAD_BYTES: usize = 5;
 const FACT_SEAL: Seal = Seal { version: 1, version_at: 0, crc_at: 1 };
 /// The largest body of one part, in bytes.
 pub(super) const PART_BYTES_MAX: usize = 60 * 1_024;
+/// The same from level 4 on. sled's cache keeps a leaf of up to 16 values in each of its 256 shards, whatever its limit.
+const SMALL_PART_BYTES_MAX: usize = 4 * 1_024;
 
 const KIND_BLANK: u8 = 0;
 const KIND_BATCH: u8 = 1;
@@ -48,13 +50,16 @@ impl EncodedEntry {
 /// Encodes an entry for the journal and sled.
 pub(super) fn encode_entry(entry: &Entry) -> EncodedEntry {
     let (kind, body) = body(entry);
-    let parts = body.len().div_ceil(PART_BYTES_MAX).max(1);
-    let parts = u16::try_from(parts).expect("an entry is far below 3 GiB");
+    // A replay of the journal writes an entry over itself, so every version that reads it must cut it alike.
+    let has_small_parts = kind == KIND_BATCH && Level::of_encoded(&body) >= Level::FOUR;
+    let part_bytes = if has_small_parts { SMALL_PART_BYTES_MAX } else { PART_BYTES_MAX };
+    let parts = body.len().div_ceil(part_bytes).max(1);
+    let parts = u16::try_from(parts).expect("an entry is far below 250 MiB");
     let term = entry.log_id.committed_leader_id().term;
     let parts = (0..parts).map(|part| {
         let head = Head { kind, index: entry.log_id.index(), term, part, parts };
-        let start = usize::from(part) * PART_BYTES_MAX;
-        let end = body.len().min(start + PART_BYTES_MAX);
+        let start = usize::from(part) * part_bytes;
+        let end = body.len().min(start + part_bytes);
         (key(head.index, part), head.frame(&body[start..end]))
     });
     EncodedEntry { log_id: entry.log_id, parts: parts.collect() }

@@ -182,7 +182,7 @@ impl Trees {
         for (first, tree, next) in self.trees_of(0..u64::MAX) {
             let damaged = |why: Why| ScanError::Unreadable(why.map(|why| format!("{why} (tree {})", name_of(first))));
             let mut assembler = Assembler::default();
-            for item in tree.range(codec::first_key(from)..) {
+            for item in values_from(&tree, from) {
                 let (key, value) = item.map_err(ScanError::Sled)?;
                 if !(first..next).contains(&codec::index_of(&key).map_err(damaged)?) {
                     return Err(damaged("an entry lies in the wrong tree".into()));
@@ -201,8 +201,11 @@ impl Trees {
         let mut entries = Vec::new();
         for (_, tree, _) in self.trees_of(start..end) {
             let mut assembler = Assembler::default();
-            for item in tree.range(codec::first_key(start)..codec::first_key(end)) {
+            for item in values_from(&tree, start) {
                 let (key, value) = item.map_err(io_error)?;
+                if *key >= codec::first_key(end)[..] {
+                    break;
+                }
                 entries.extend(assembler.push(&key, &value).map_err(invalid)?);
             }
             assembler.finish().map_err(invalid)?;
@@ -266,6 +269,13 @@ pub(in crate::store) enum ScanError {
     Unreadable(Why),
     /// sled could not read it.
     Sled(sled::Error),
+}
+
+/// Walks a tree from the entry at `index` on, with a search for each value. A shard of sled's cache evicts only at every
+/// 64th access, and sled's own iterator makes one for each leaf: it would leave a whole log in memory.
+fn values_from(tree: &sled::Tree, index: u64) -> impl Iterator<Item = sled::Result<(sled::IVec, sled::IVec)>> {
+    let first = tree.range(codec::first_key(index)..).next();
+    std::iter::successors(first, |before| tree.get_gt(&before.as_ref().ok()?.0).transpose())
 }
 
 fn insert_into(tree: &sled::Tree, mut values: Vec<(Vec<u8>, Vec<u8>)>) -> sled::Result<()> {

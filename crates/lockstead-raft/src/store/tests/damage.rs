@@ -12,7 +12,7 @@ use crate::types::Vote;
 async fn filled(dir: &Path) {
     let mut store = open(dir);
     append(&mut store, blanks(1, 0..3)).await;
-    append(&mut store, vec![batch(1, 3, &[9; 100_000]), blank(2, 4)]).await;
+    append(&mut store, vec![batch(1, 3, &[3; 100_000]), blank(2, 4)]).await;
     store.save_vote(&Vote::new(2, 1)).await.unwrap();
     store.purge(log_id(1, 1)).await.unwrap();
 }

@@ -229,7 +229,7 @@ async fn a_segment_with_one_group_opens_and_without_its_first_page_or_that_group
         assert_refused(&all, "1.seg");
         let mark_and_group = trial("mark-and-group", &|file| {
             file.write_all_at(&[0; 32], 512).unwrap();
-            file.write_all_at(&[0; 100], 40_000).unwrap();
+            file.write_all_at(&[0; 100], 10_000).unwrap();
         });
         assert_refused(&mark_and_group, "2.seg");
     }

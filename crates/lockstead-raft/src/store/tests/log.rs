@@ -161,8 +161,8 @@ async fn large_entries_are_kept_in_parts_and_never_in_blob_files() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open(dir.path());
     let bytes: Vec<u8> = (0..200_000_u32).map(|n| n.to_le_bytes()[0] ^ n.to_le_bytes()[1]).collect();
-    let exact = vec![7; crate::store::codec::PART_BYTES_MAX];
-    let mut entries = vec![blank(1, 0), batch(1, 1, &bytes), batch(1, 2, &exact), blank(1, 3)];
+    let exact = vec![3; crate::store::codec::PART_BYTES_MAX];
+    let mut entries = vec![blank(1, 0), batch(1, 1, &bytes), batch(1, 2, &exact), batch(1, 3, &vec![4; 65_536])];
     entries.extend((4..104).map(|index| batch(1, index, &bytes[..65_000])));
     append(&mut store, entries.clone()).await;
     store.truncate_after(Some(log_id(1, 102))).await.unwrap();
@@ -171,6 +171,12 @@ async fn large_entries_are_kept_in_parts_and_never_in_blob_files() {
 
     assert_eq!(read(&mut open(dir.path()), 0..200).await, entries);
     assert_eq!(std::fs::read_dir(dir.path().join("blobs")).unwrap().count(), 0);
+}
+
+#[test]
+fn an_entry_is_cut_as_by_the_versions_that_can_read_its_level() {
+    let parts = |level| encode_entry(&batch(1, 1, &vec![level; 65_000])).parts.len();
+    assert_eq!([1, 2, 3, 4].map(parts), [2, 2, 2, 16]);
 }
 
 #[tokio::test]

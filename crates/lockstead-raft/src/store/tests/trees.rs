@@ -10,7 +10,7 @@ use crate::types::{Entry, LogId};
 const LARGE: usize = 14_990;
 
 fn large(indexes: std::ops::Range<u64>) -> Vec<Entry> {
-    let bytes = vec![5; LARGE];
+    let bytes = vec![3; LARGE];
     indexes.map(|index| batch(1, index, &bytes)).collect()
 }
 
