@@ -86,8 +86,10 @@ impl PartialEq for Table {
                 mine.totals() == others.totals() && mine.as_slice().iter().all(is_in_both)
             })
         };
-        let locks = self.locks.ordered();
-        self.residue == other.residue && locks.len() == other.locks.ordered().len() && locks.iter().all(same)
+        let locks = self.locks.ordered(&self.slots);
+        self.residue == other.residue
+            && locks.len() == other.locks.ordered(&other.slots).len()
+            && locks.iter().all(same)
     }
 }
 
@@ -262,7 +264,7 @@ impl Table {
 
     /// The held locks whose names begin with `prefix` and come after `after`, in the order of the names, byte by byte.
     pub fn locks(&self, prefix: &str, after: &str) -> impl Iterator<Item = (&LockKey, &Holders)> + use<'_> {
-        listed(self.locks.ordered(), prefix, after).map(|(lock, slot)| (lock, self.slots.of(*slot)))
+        listed(self.locks.ordered(&self.slots), prefix, after).map(|(lock, slot)| (lock, self.slots.of(*slot)))
     }
 
     /// The holds of Redis clients whose fences are at least `fence_min`, the lowest first.
@@ -380,7 +382,9 @@ impl Table {
         self.holders(lock)?.stated(fence).map(|(_, index)| index)
     }
 
+    /// The first call builds all orders, that of the names too, so that no list has to.
     fn orders(&self) -> &orders::Built {
+        self.locks.ordered(&self.slots);
         self.orders.read(self.fences.iter().map(|(fence, slot)| {
             let (hold, stated_at) = self.slots.of(*slot).stated(*fence).expect("invariant 3 of the table");
             (*fence, hold.deadline, stated_at)
@@ -433,6 +437,10 @@ impl Table {
         {
             self.drop_hold(&other.lock.clone(), hold.fence);
         }
+        if hold.terms().has_several() {
+            // See invariant 2 of the names.
+            self.locks.ordered(&self.slots);
+        }
         for lock in hold.terms().further() {
             self.put_copy(index, lock, hold.clone());
         }
@@ -479,7 +487,7 @@ impl Table {
         let slot = self.locks.get(lock, &self.slots)?;
         let (hold, stated_at, left) = self.slots.remove(slot, fence)?;
         if left == Left::Nothing {
-            self.locks.remove(lock);
+            self.locks.remove(lock, slot);
         }
         self.forget(lock, &hold, stated_at);
         Some(hold)

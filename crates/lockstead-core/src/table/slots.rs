@@ -43,6 +43,10 @@ impl Slots {
         self.slots[slot.at()].as_mut().expect("orders and names point only to locks with holds")
     }
 
+    pub(super) fn all(&self) -> impl Iterator<Item = (Slot, &Holders)> {
+        (0..).map(Slot).zip(&self.slots).filter_map(|(slot, holders)| Some((slot, holders.as_ref()?)))
+    }
+
     /// Makes room for a lock, with its first hold.
     pub(super) fn add(&mut self, hold: Hold, index: u64) -> Slot {
         let of_lock = Some(Holders::new(hold, index));

@@ -75,6 +75,20 @@ fn the_holds_of_redis_clients_are_found_by_their_fences() {
 }
 
 #[test]
+fn names_are_in_order_however_late_they_are_first_listed() {
+    let long = "x".repeat(40);
+    let names = ["b", "a\0", &format!("{long}2"), "a", &format!("{long}1"), "gone"];
+    let grants = || (1..).zip(names).map(|(fence, name)| Record::Hold(hold(name, fence, 20))).collect();
+    let pair = Hold { extent: Extent::new(crate::Share::EXCLUSIVE, vec![lock("d")]), ..hold("c", 9, 20) };
+    let listed = |last| {
+        let table = table_of(vec![(1, grants()), (2, vec![drop_of("gone", 6), Record::Hold(last)])]);
+        table.locks("", "").map(|(lock, _)| lock.name().replace(&long, "x")).collect::<Vec<_>>()
+    };
+    assert_eq!(listed(hold("c", 9, 20)), ["a", "a\0", "b", "c", "x1", "x2"]);
+    assert_eq!(listed(pair), ["a", "a\0", "b", "c", "d", "x1", "x2"]);
+}
+
+#[test]
 fn a_hold_stated_again_is_replaced_whole_and_counted_once() {
     for again in [Record::Hold(hold("L", 1, 90)), Record::Restate(Live::Hold(hold("L", 1, 90)))] {
         let table = table_of(vec![(1, vec![Record::Hold(hold("L", 1, 20))]), (2, vec![again])]);
