@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! 1. Every node whose table is complete makes the same events of an entry, at the same positions.
-//! 2. An event has neither a token nor a request id that leads to one.
+//! 2. An event has neither a token nor a request id that leads to one. An end has the token's [`Token::fingerprint`].
 //! 3. The ring has every event after `known_after`, in order.
 
 use std::collections::VecDeque;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::jobs::RunResult;
 use crate::name::{BreakReason, KeyName, LockKey, LockName, RequestId};
 use crate::record::{Cooldown, DropReason, Hold};
-use crate::table::Table;
+use crate::table::{Holders, Table};
 use crate::terms::NAMES_MAX;
 use crate::units::{Token, WallTime};
 
@@ -107,7 +107,7 @@ pub struct Event {
     pub ending: Option<Ending>,
     /// The cluster time of that end, if the log has it.
     pub ended_at: Option<WallTime>,
-    /// Set for the grant and the end of a job's run, and for a break by an operator with a key.
+    /// Set for the grant and the end of a job's run, for a release with a result, and for a break by an operator with a key.
     pub details: Option<Box<Details>>,
     /// The request id of the swap that made this change, if the log names it.
     pub swap: Option<RequestId>,
@@ -118,7 +118,7 @@ pub struct Event {
 pub struct Details {
     /// The period of a job's run.
     pub period: Option<WallTime>,
-    /// How that run has ended; `None` without a result.
+    /// How the holder's work has ended; `None` without a result.
     pub result: Option<RunResult>,
     /// The API key of the operator who broke the hold.
     pub broken_by: Option<KeyName>,
@@ -138,7 +138,9 @@ impl Event {
             (Some(_), None) => (Change::Renewed, None),
         };
         let swap = hold.request_id.as_ref().filter(|_| hold.is_redis()).cloned();
-        Self { swap, ..Self::new(position, change, hold, ending.filter(|_| before.is_some_and(is_in_use))) }
+        // A cooldown has a token of its own, which its holder doesn't know.
+        let hold = Hold { token: before.map_or(hold.token, |before| before.token), ..hold };
+        Self { swap, ..Self::new(position, change, hold, ending.filter(|_| before.is_some_and(Hold::is_in_use))) }
     }
 
     /// The event of a `Renew` record that has left `hold` as it is now.
@@ -167,12 +169,13 @@ impl Event {
             DropReason::GivenBack => Ending::GivenBack,
             DropReason::Broken => Ending::Broken,
         };
-        let ending = is_in_use(&hold).then_some(why);
+        let ending = hold.is_in_use().then_some(why);
         Self::new(position, Change::Ended(why), hold, ending)
     }
 
     fn new(position: Position, change: Change, hold: Hold, ending: Option<Ending>) -> Self {
-        let hold = Hold { token: Token([0; 16]), request_id: None, ..hold };
+        let token = if ending.is_some() { hold.token.fingerprint() } else { Token([0; 16]) };
+        let hold = Hold { token, request_id: None, ..hold };
         Self { position, change, hold, ending, ended_at: None, details: None, swap: None }
     }
 
@@ -189,6 +192,14 @@ impl Event {
         self
     }
 
+    /// Adds the result that the holder has reported with its release.
+    pub(crate) fn with_result(mut self, result: Option<RunResult>) -> Self {
+        if result.is_some() && self.ending.is_some() {
+            self.details.get_or_insert_default().result = result;
+        }
+        self
+    }
+
     /// The locks of its hold, each with its own position.
     pub fn locks(&self) -> impl Iterator<Item = (Position, &LockKey)> {
         let positions = (self.position.step..).map(|step| Position { step, ..self.position });
@@ -200,11 +211,12 @@ impl Event {
     }
 }
 
-fn is_in_use(hold: &Hold) -> bool {
-    hold.cooldown.is_none() && !hold.done
-}
-
 impl Hold {
+    /// Whether its holder still works under it.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.cooldown.is_none() && !self.done
+    }
+
     /// The reason that an operator gave for breaking it.
     #[must_use]
     pub fn break_reason(&self) -> Option<&BreakReason> {
@@ -245,12 +257,20 @@ impl Watched {
 
     /// Their holds, by name and then by fence. A hold of several locks comes once for each.
     pub fn holds<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = (&'a LockKey, &'a Hold)> {
+        self.locks(table, "").flat_map(|(lock, holders)| holders.by_fence().map(move |hold| (lock, hold)))
+    }
+
+    /// Those of them that are held and come after the name `after`, in order.
+    pub fn locks<'a>(
+        &'a self,
+        table: &'a Table,
+        after: &str,
+    ) -> impl Iterator<Item = (&'a LockKey, &'a Holders)> + use<'a> {
         let (prefix, locks_max) = match self {
             Self::Name(name) => (name.as_str(), 1),
             Self::Prefix(prefix) => (prefix.as_str(), usize::MAX),
         };
-        let locks = table.locks(prefix, "").take(locks_max).filter(|(lock, _)| self.has(lock));
-        locks.flat_map(|(lock, holders)| holders.by_fence().map(move |hold| (lock, hold)))
+        table.locks(prefix, after).take(locks_max).filter(|(lock, _)| self.has(lock))
     }
 }
 

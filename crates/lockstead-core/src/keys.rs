@@ -12,7 +12,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::{KeyName, LockKey, NAME_BYTES_MAX, NameError};
+use crate::events::Watched;
+use crate::name::{KeyName, LockKey, LockName, NAME_BYTES_MAX, NameError};
 use crate::units::WallTime;
 
 /// The most keys of a cluster, revoked ones included.
@@ -119,6 +120,44 @@ impl TryFrom<String> for Scope {
 impl From<Scope> for String {
     fn from(scope: Scope) -> Self {
         scope.to_string()
+    }
+}
+
+/// The locks that a caller may read. The default is all.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Readable(Option<Vec<Scope>>);
+
+impl Readable {
+    /// Whether it has all of `target`.
+    #[must_use]
+    pub fn has(&self, target: Target<'_>) -> bool {
+        self.0.as_ref().is_none_or(|scopes| scopes.iter().any(|scope| scope.allows(Verb::Read, target)))
+    }
+
+    /// Whether the caller may read the metrics. Only this very scope is for them, since `read:/*` is for locks.
+    #[must_use]
+    pub fn has_metrics(&self) -> bool {
+        self.has(Target::Cluster) || self.0.iter().flatten().any(|scope| scope.names == "/metrics")
+    }
+
+    /// Its part of the locks with a prefix, in the order of the names. No lock is in two of them.
+    #[must_use]
+    pub fn parts_of(&self, prefix: &str) -> Vec<Watched> {
+        if self.has(Target::Prefix(prefix)) {
+            return vec![Watched::Prefix(prefix.to_owned())];
+        }
+        let names = self.0.iter().flatten().map(|scope| match scope.names.strip_suffix('*') {
+            Some(start) => (start, false),
+            None => (scope.names.as_str(), true),
+        });
+        let mut parts: Vec<_> = names.filter(|(start, _)| start.starts_with(prefix)).collect();
+        parts.sort_unstable();
+        parts
+            .dedup_by(|later, (start, is_name)| if *is_name { later.0 == *start } else { later.0.starts_with(*start) });
+        let watched = |(start, is_name): (&str, bool)| {
+            if is_name { LockName::parse(start).ok().map(Watched::Name) } else { Some(Watched::Prefix(start.into())) }
+        };
+        parts.into_iter().filter_map(watched).collect()
     }
 }
 
@@ -233,6 +272,15 @@ impl Keys {
     /// Tells of each lock whether somebody may read it now.
     pub fn readable_by<'a>(&'a self, caller: &'a Caller, now: WallTime) -> impl Fn(&LockKey) -> bool + 'a {
         move |lock| self.judge(caller, Verb::Read, Target::Lock(lock.name()), now).is_ok()
+    }
+
+    /// The locks that somebody may read now.
+    ///
+    /// # Errors
+    /// [`Denied::UnknownKey`].
+    pub fn readable(&self, caller: &Caller, now: WallTime) -> Result<Readable, Denied> {
+        let Caller::Key(hash) = caller else { return Ok(Readable::default()) };
+        Ok(Readable(Some(self.in_force(*hash, now).ok_or(Denied::UnknownKey)?.scopes.clone())))
     }
 
     /// The key with this secret, if that works now.

@@ -15,6 +15,7 @@ pub mod encoding;
 pub mod events;
 pub mod history;
 pub mod identity;
+pub mod insight;
 pub mod jobs;
 pub mod keys;
 pub mod lease_clock;
@@ -39,7 +40,9 @@ pub use compat::Drain;
 pub use compat::SessionId;
 pub use identity::{ClusterId, Incarnation, NodeId};
 pub use jobs::Jobs;
-pub use keys::{Caller, Denied, Key, KeyAction, KeyChange, KeyHash, KeyRefusal, KeySecret, Keys, Scope, Target, Verb};
+pub use keys::{
+    Caller, Denied, Key, KeyAction, KeyChange, KeyHash, KeyRefusal, KeySecret, Keys, Readable, Scope, Target, Verb,
+};
 pub use lease_clock::{ClockReading, LeaseClock};
 pub use level::Level;
 pub use name::{BreakReason, KeyName, LockKey, LockName, Metadata, NameError, NamespaceName, OwnerName, RequestId};

@@ -274,6 +274,21 @@ impl LockKey {
         self.0.len()
     }
 
+    /// The length of this key up to each `/` or `:` of its name, with that character.
+    pub(crate) fn prefix_lengths(&self) -> impl Iterator<Item = usize> {
+        let (name, start) = (self.name(), self.0.len() - self.name().len());
+        name.bytes().enumerate().filter(|(_, byte)| matches!(byte, b'/' | b':')).map(move |(at, _)| start + at + 1)
+    }
+
+    pub(crate) fn text_until(&self, length: usize) -> &str {
+        &self.0[..length]
+    }
+
+    /// The key whose name is a prefix of this one's.
+    pub(crate) fn until(&self, length: usize) -> Self {
+        if length == self.0.len() { self.clone() } else { Self(self.text_until(length).into()) }
+    }
+
     /// What the keys of all locks of the namespace `default` begin with whose names begin with `name`.
     fn prefix(name: &str) -> String {
         ["default\0", name].concat()

@@ -9,7 +9,7 @@ use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub use crate::compat::SessionId;
-use crate::jobs::{Job, JobExtra, JobNotes};
+use crate::jobs::{Job, JobExtra, JobNotes, RunResult};
 use crate::keys::Key;
 use crate::level::Level;
 use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
@@ -70,6 +70,8 @@ pub struct Hold {
     pub cooldown: Option<Box<Cooldown>>,
     /// The work is done, and the hold only keeps its lock until its deadline.
     pub done: bool,
+    /// Level 4: how long its holder had waited for it, for the history.
+    pub waited_ms: u32,
 }
 
 /// A hold in the log. One without an extent has the same bytes at levels 1 and 2.
@@ -98,13 +100,21 @@ enum StoredMode {
     Shared,
     /// Level 2.
     Extended(Mode, Extent),
+    /// Level 4.
+    WithExtras(Mode, Extent, Vec<HoldExtra>),
+}
+
+/// A stored field of a hold that needs level 4. New kinds are added at the end.
+#[derive(Serialize, Deserialize)]
+enum HoldExtra {
+    WaitedMs(u32),
 }
 
 /// Writes a `StoredHold` without making one, because a hold is encoded whenever its size is needed.
 impl Serialize for Hold {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Every field is named, so that a new one can't be left out of the log. `StoredHold` is released and can't gain
-        // a field: store it in a new variant of `StoredMode` or of the extent, and give that a level in `Record::level`.
+        // a field: store it in a new variant of `HoldExtra`, and give that a level in `Record::level`.
         let Hold {
             lock,
             fence,
@@ -121,8 +131,10 @@ impl Serialize for Hold {
             metadata,
             cooldown,
             done,
+            waited_ms,
         } = self;
         let mode = match mode {
+            _ if *waited_ms > 0 => StoredMode::WithExtras(*mode, extent.clone(), vec![HoldExtra::WaitedMs(*waited_ms)]),
             _ if !extent.is_empty() => StoredMode::Extended(*mode, extent.clone()),
             Mode::Exclusive => StoredMode::Exclusive,
             Mode::Shared => StoredMode::Shared,
@@ -150,11 +162,13 @@ impl From<StoredHold> for Hold {
     fn from(stored: StoredHold) -> Self {
         let StoredHold { lock, fence, token, owner, request_id, key, mode, .. } = stored;
         let StoredHold { ttl, deadline, delay_ms, acquired_at, metadata, cooldown, done, .. } = stored;
-        let (mode, extent) = match mode {
-            StoredMode::Exclusive => (Mode::Exclusive, Extent::default()),
-            StoredMode::Shared => (Mode::Shared, Extent::default()),
-            StoredMode::Extended(mode, extent) => (mode, extent),
+        let (mode, extent, extras) = match mode {
+            StoredMode::Exclusive => (Mode::Exclusive, Extent::default(), Vec::new()),
+            StoredMode::Shared => (Mode::Shared, Extent::default(), Vec::new()),
+            StoredMode::Extended(mode, extent) => (mode, extent, Vec::new()),
+            StoredMode::WithExtras(mode, extent, extras) => (mode, extent, extras),
         };
+        let waited_ms = extras.first().map_or(0, |HoldExtra::WaitedMs(waited_ms)| *waited_ms);
         Self {
             lock,
             fence,
@@ -171,6 +185,7 @@ impl From<StoredHold> for Hold {
             metadata,
             cooldown,
             done,
+            waited_ms,
         }
     }
 }
@@ -293,9 +308,33 @@ pub enum Record {
         /// Its deadline.
         deadline: LeaseTime,
     },
+    /// As `Drop`, with facts for the history.
+    ExtendedDrop {
+        /// As in `Drop`.
+        lock: LockKey,
+        /// As in `Drop`.
+        fence: Fence,
+        /// As in `Drop`.
+        reason: DropReason,
+        /// The further facts.
+        extras: Vec<DropExtra>,
+    },
+}
+
+/// A fact about the end of a hold that needs level 4. New kinds are added at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DropExtra {
+    /// The result of work that was no run of a scheduled job.
+    Result(RunResult),
 }
 
 impl Record {
+    /// The result that an `ExtendedDrop` reports.
+    pub(crate) fn result(&self) -> Option<RunResult> {
+        let Self::ExtendedDrop { extras, .. } = self else { return None };
+        extras.first().map(|DropExtra::Result(result)| *result)
+    }
+
     /// The record of a job, in the oldest form that can carry all of it.
     pub(crate) fn of_job(mut job: Job) -> Self {
         if !job.has_notes() {
@@ -314,12 +353,13 @@ impl Record {
     #[must_use]
     pub fn level(&self) -> Level {
         match self {
+            Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if hold.waited_ms > 0 => Level::FOUR,
             Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if !hold.extent.is_empty() => Level::TWO,
             Self::Job(_) | Self::ForgetJob(_) => Level::TWO,
             Self::JobKey(..) | Self::NotedJob(_) | Self::EndTime(_) | Self::BrokenBy(_) | Self::EndedBy(_) => {
                 Level::THREE
             }
-            Self::ExtendedJob(_) | Self::Renew { .. } => Level::FOUR,
+            Self::ExtendedJob(_) | Self::Renew { .. } | Self::ExtendedDrop { .. } => Level::FOUR,
             Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
         }
     }

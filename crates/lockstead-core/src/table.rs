@@ -134,11 +134,11 @@ impl Table {
                     self.share_texts(&mut hold);
                     self.state(index, hold);
                 }
-                Record::Drop { lock, fence, reason } => {
+                Record::Drop { ref lock, fence, reason } | Record::ExtendedDrop { ref lock, fence, reason, .. } => {
                     let swap = ended_by.take();
-                    if let Some(hold) = self.drop_hold(&lock, fence) {
+                    if let Some(hold) = self.drop_hold(lock, fence) {
                         let event = Event { swap, ..Event::of_drop(position, hold, reason) };
-                        observe(batch.time, event.completed(self, end_time, None));
+                        observe(batch.time, event.completed(self, end_time, None).with_result(record.result()));
                     }
                 }
                 Record::Key(key) => self.residue.keys.put(key),
@@ -272,7 +272,7 @@ impl Table {
         self.of_redis.range(fence_min..).map(|fence| self.hold_of(*fence))
     }
 
-    /// Every live hold once, in no order.
+    /// Every live hold once, the oldest first.
     pub fn all_holds(&self) -> impl Iterator<Item = &Hold> {
         self.fences.iter().map(|(fence, slot)| self.hold_at(*slot, *fence))
     }

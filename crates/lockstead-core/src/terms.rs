@@ -81,6 +81,8 @@ pub(crate) struct Load {
 }
 
 impl Load {
+    /// That of a free lock.
+    pub(crate) const NONE: Self = Self { permits: 0, bound: u32::MAX };
     /// Nothing fits beside this.
     pub(crate) const FULL: Self = Self { permits: 1, bound: 0 };
 

@@ -72,6 +72,14 @@ impl Token {
         let value = |digit: u8| (digit & 0xf) + 9 * (digit >> 6);
         is_hex.then(|| Self(std::array::from_fn(|at| value(digits[2 * at]) << 4 | value(digits[2 * at + 1]))))
     }
+
+    /// A checksum of 32 bits, followed by zeros. The history recognises a token by it, and can't give the token away.
+    #[must_use]
+    pub fn fingerprint(self) -> Self {
+        Self(std::array::from_fn(
+            |at| if at < 4 { self.0[at..].iter().step_by(4).fold(0, |sum, it| sum ^ it) } else { 0 },
+        ))
+    }
 }
 
 impl fmt::Display for Token {

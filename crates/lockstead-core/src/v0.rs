@@ -69,6 +69,7 @@ impl From<OldHold> for Hold {
             metadata: old.metadata,
             cooldown: None,
             done: false,
+            waited_ms: 0,
         }
     }
 }

@@ -32,6 +32,7 @@ fn hold() -> Hold {
         metadata: Metadata::parse(vec![("k".to_owned(), "v".to_owned())]).expect("within bounds"),
         cooldown: Some(Box::new(Cooldown::Broken(BreakReason::parse("no").expect("within bounds")))),
         done: false,
+        waited_ms: 0,
         extent: Extent::default(),
     }
 }

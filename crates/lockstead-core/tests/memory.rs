@@ -36,6 +36,7 @@ fn hold(number: u64, deadline: u64) -> Hold {
         metadata: Metadata::parse(labels.into()).expect("within bounds"),
         cooldown: None,
         done: false,
+        waited_ms: 0,
         extent: Extent::default(),
     }
 }

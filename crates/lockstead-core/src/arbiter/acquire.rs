@@ -4,12 +4,23 @@ use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter, WaitingRequest};
 use crate::lease_clock::drift_of_wait_ms;
+use crate::level::Level;
 use crate::name::{KeyName, LockKey, Metadata, OwnerName};
 use crate::record::{Hold, Record};
 use crate::request::{Acquire, Grant, Outcome, Request};
 use crate::table::Lookup;
 use crate::terms::Extent;
 use crate::units::{Fence, Ttl};
+
+/// A request that is granted at once has waited only if its earlier tries took this long. Less is the way to the leader.
+const EARLIER_WAIT_MS_MIN: u64 = 100;
+
+/// How a request has come to be granted.
+#[derive(Clone, Copy)]
+pub(super) enum Turn {
+    AtOnce(QueuePosition),
+    Queued(QueuePosition),
+}
 
 /// Whether an owner's acquire is nested in the holder's own process: it has the hold's `pid` label, and only labels
 /// that the hold has. Clients before 0.3.0 send their host and pid in a nested acquire too, and that must not remove
@@ -58,7 +69,9 @@ impl RoundBuilder<'_> {
         } else if !self.is_held_off()
             && let Some(lock) = acquire.terms().lock_to_grant(|lock| !self.is_blocked_on(lock, acquire, position, key))
         {
-            if let Err(refusal) = self.grant(acquire, lock, &[WaitingRequest::of(request, acquire)], key) {
+            if let Err(refusal) =
+                self.grant(acquire, lock, &[WaitingRequest::of(request, acquire)], Turn::AtOnce(position), key)
+            {
                 self.answer(request.number, self.waited_ms(request), refusal);
             }
         } else {
@@ -126,6 +139,7 @@ impl RoundBuilder<'_> {
         let is_over = self.is_wait_over(&waiting);
         if is_over && !acquire.continued {
             let held = self.held_refusal(&request.by, acquire, position, key);
+            self.count_refusal(acquire, &held);
             self.answer(request.number, self.waited_ms(request), held);
             return;
         }
@@ -195,6 +209,7 @@ impl RoundBuilder<'_> {
         acquire: &Acquire,
         lock: &LockKey,
         requests: &[WaitingRequest],
+        turn: Turn,
         key: Option<&KeyName>,
     ) -> Result<(), Outcome> {
         self.job_refusal(acquire).map_or(Ok(()), Err)?;
@@ -212,7 +227,12 @@ impl RoundBuilder<'_> {
         let waited_ms = answered.map(|waiting| self.now.local.ms_since(waiting.arrived)).max().unwrap_or(0);
         let hold = self.new_hold(acquire, lock, ttl);
         let deadline = hold.deadline.plus_ms(drift_of_wait_ms(waited_ms));
-        let hold = Hold { deadline, delay_ms, metadata, key: key.cloned(), ..hold };
+        let (Turn::AtOnce(position) | Turn::Queued(position)) = turn;
+        let whole_wait_ms = position.waiting_ms(self.now.local);
+        let has_waited = matches!(turn, Turn::Queued(_)) || acquire.queued_ms >= EARLIER_WAIT_MS_MIN;
+        let is_stored = has_waited && self.view.table().level() >= Level::FOUR;
+        let waited_ms = if is_stored { u32::try_from(whole_wait_ms).unwrap_or(u32::MAX) } else { 0 };
+        let hold = Hold { deadline, delay_ms, metadata, key: key.cloned(), waited_ms, ..hold };
         self.check_limits(&hold)?;
         if let Some(due) = &acquire.due {
             self.start_job(due, &hold)?;
@@ -222,6 +242,7 @@ impl RoundBuilder<'_> {
         }
         let grant = self.grant_of(&hold);
         self.put(hold);
+        self.count_grant(acquire, whole_wait_ms);
         self.answer_granted(requests, &granted(acquire, lock, Grant { fresh: true, ..grant.clone() }));
         for position in others {
             let Some(waiter) = self.arbiter.queues.remove(position) else { continue };
@@ -266,6 +287,7 @@ impl RoundBuilder<'_> {
             metadata: acquire.metadata.clone(),
             cooldown: None,
             done: false,
+            waited_ms: 0,
         }
     }
 

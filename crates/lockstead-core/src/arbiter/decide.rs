@@ -18,11 +18,12 @@ use std::cell::Cell;
 use super::overlay::InFlight;
 use super::view::{View, is_expired};
 use super::{Arbiter, Decided, Now, Round, Undo};
+use crate::insight::Counted;
 use crate::jobs::{Failure, JobChange, JobSetting, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, Target, Verb};
 use crate::level::Level;
 use crate::name::{KeyName, LockKey};
-use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropReason, Hold, Record};
+use crate::record::{BATCH_BYTES_MAX, BatchEncoder, Cooldown, DropExtra, DropReason, Hold, Record};
 use crate::request::{Answer, Break, Broken, GiveBack, Op, Outcome, Release, Renew, Request, RequestNumber};
 use crate::table::{Lookup, Table, TokenBytes};
 use crate::terms::Terms;
@@ -69,6 +70,8 @@ pub(super) struct RoundBuilder<'a> {
     expired: u64,
     pub(super) restated: u64,
     pub(super) renewed: u64,
+    pub(super) counted: Vec<Counted>,
+    pub(super) waits_ms: Vec<u64>,
     /// How many renewals have written their whole holds only because those were stated long ago.
     pub(super) stating_renewals: usize,
     /// How many waiters this round has examined, each counted once per lock.
@@ -107,6 +110,8 @@ impl<'a> RoundBuilder<'a> {
             expired: 0,
             restated: 0,
             renewed: 0,
+            counted: Vec::new(),
+            waits_ms: Vec::new(),
             stating_renewals: 0,
             examined: 0,
             pool_grants: 0,
@@ -196,16 +201,20 @@ impl<'a> RoundBuilder<'a> {
             }
         }
         let tick = self.hold_off_ends() || (tick_due && self.view.table().needs_ticks());
+        let undo = std::mem::take(&mut self.undo);
+        self.count_waits(&undo);
         Round {
             batch: (self.entry.records() > 0 || tick).then_some(self.entry),
             answers: self.answers,
             decided: self.decided,
             overdue: self.overdue,
-            undo: self.undo,
+            undo,
             changes: self.view.into_changes(),
             expired: self.expired,
             restated: self.restated,
             renewed: self.renewed,
+            counted: self.counted,
+            waits_ms: self.waits_ms,
         }
     }
 
@@ -341,10 +350,13 @@ impl<'a> RoundBuilder<'a> {
     fn release(&mut self, request: &Request, release: &Release) {
         let found = self.hold_with_token(&release.lock, release.token);
         let Some(hold) = self.authorized_hold(request, Verb::Acquire, found) else { return };
+        // A job's record keeps the result of its run.
+        let is_for_history = self.view.table().level() >= Level::FOUR && self.period_of(&hold).is_none();
         if let Some(result) = release.result {
             self.end_run(&hold, result);
         }
-        self.end(&hold, DropReason::Released);
+        let extras = release.result.filter(|_| is_for_history).map(DropExtra::Result);
+        self.end_with(&hold, DropReason::Released, Vec::from_iter(extras));
         self.answer_logged(request.number, self.waited_ms(request), Outcome::Released);
     }
 
@@ -469,8 +481,18 @@ impl<'a> RoundBuilder<'a> {
 
     /// Ends a hold, forgets the claim to its fence, and marks its queues as due.
     pub(super) fn end(&mut self, hold: &Hold, reason: DropReason) {
+        self.end_with(hold, reason, Vec::new());
+    }
+
+    fn end_with(&mut self, hold: &Hold, reason: DropReason, extras: Vec<DropExtra>) {
         self.note_end(None);
-        self.entry.push(&Record::Drop { lock: hold.lock.clone(), fence: hold.fence, reason });
+        self.count_end(hold, reason == DropReason::Expired);
+        let (lock, fence) = (hold.lock.clone(), hold.fence);
+        self.entry.push(&if extras.is_empty() {
+            Record::Drop { lock, fence, reason }
+        } else {
+            Record::ExtendedDrop { lock, fence, reason, extras }
+        });
         self.count_further_locks(hold.terms());
         self.work_bytes += hold.metadata.len_bytes().unwrap_or(0) / DROPPED_LABEL_BYTES;
         self.view.remove(hold);
@@ -509,6 +531,9 @@ impl<'a> RoundBuilder<'a> {
     pub(super) fn replace(&mut self, before: &Hold, hold: Hold) {
         if hold.done && !before.done {
             self.note_end(None);
+        }
+        if !hold.is_in_use() {
+            self.count_end(before, hold.cooldown.as_deref() == Some(&Cooldown::Expired));
         }
         self.view.replace(before, &hold);
         self.entry.push(&Record::Hold(hold));

@@ -22,6 +22,7 @@
 //! | `cancel.rs` | the end of an acquire by its request id, and the refusal of its late copies |
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
 //! | `claims.rs` | the claimed fences |
+//! | `count.rs` | the figures for the metrics and for `top` |
 //! | `pending.rs` | the pending requests, and their order |
 //! | `queue.rs` | the waiters and their indexes |
 //! | `view.rs`, `overlay.rs` | the table together with the entries in flight and the round's own records |
@@ -47,6 +48,7 @@
 mod acquire;
 mod cancel;
 mod claims;
+mod count;
 mod decide;
 mod jobs;
 mod overlay;
@@ -62,7 +64,9 @@ mod view;
 
 use std::collections::BTreeMap;
 
+use crate::insight::{Chains, Counted, QueuesAsk, Survey, Wait};
 use crate::jobs::JOBS_MAX_DEFAULT;
+use crate::keys::{Target, Verb};
 use crate::name::LockKey;
 use crate::record::{BATCH_BYTES_MAX, BatchEncoder, REQUEST_BYTES_MAX};
 use crate::request::{Answer, Request, RequestNumber};
@@ -147,6 +151,10 @@ pub struct Round {
     pub restated: u64,
     /// How many renewals the round decided, of owners and Redis clients too.
     pub renewed: u64,
+    /// The holds and waits that ended in the round, and its refusals.
+    pub counted: Vec<Counted>,
+    /// The whole wait for each new hold, in milliseconds, unless a standby got it.
+    pub waits_ms: Vec<u64>,
     /// The round's changes to the arbiter's memory, oldest first. [`Arbiter::take_back`] undoes them in reverse.
     undo: Vec<Undo>,
     /// The entry's changes to the table.
@@ -209,6 +217,8 @@ pub struct Arbiter {
     has_work_left: bool,
     /// The requests that were withdrawn since the last round. If that round is taken back, they are withdrawn again.
     withdrawn: Vec<RequestNumber>,
+    /// Their waiters, whose time the next round counts.
+    withdrawn_waiters: Vec<Waiter>,
 }
 
 impl Arbiter {
@@ -229,6 +239,7 @@ impl Arbiter {
             freed_by_withdrawals: Vec::new(),
             has_work_left: false,
             withdrawn: Vec::new(),
+            withdrawn_waiters: Vec::new(),
         }
     }
 
@@ -249,7 +260,8 @@ impl Arbiter {
     /// Withdraws a pending or waiting request. Unknown numbers are ignored. If the request shares a waiter with a
     /// retry, the waiter stays for the other request.
     pub fn cancel(&mut self, number: RequestNumber) {
-        self.withdraw(number);
+        let waiter = self.withdraw(number);
+        self.withdrawn_waiters.extend(waiter);
         self.withdrawn.push(number);
     }
 
@@ -338,7 +350,7 @@ impl Arbiter {
         self.queues.requests()
     }
 
-    /// How long the oldest of them has waited, in milliseconds; `None` without any.
+    /// How long the oldest of them that is no standby has waited, in milliseconds; `None` without any.
     #[must_use]
     pub fn longest_wait_ms(&self, now: LocalTime) -> Option<u64> {
         self.queues.longest_wait_ms(now)
@@ -347,7 +359,21 @@ impl Arbiter {
     /// A summary of the queues that lists at most `shown_max` locks.
     #[must_use]
     pub fn waits(&self, shown_max: usize, now: LocalTime) -> Waits {
-        self.queues.waits(shown_max, now)
+        let chains = Chains::new(self.survey(&Table::default(), now, WallTime(0)));
+        chains.report(&QueuesAsk::of_all(shown_max)).into()
+    }
+
+    /// A copy of the waiters, with the holds of their locks in `table`.
+    #[must_use]
+    pub fn survey(&self, table: &Table, now: LocalTime, wall: WallTime) -> Survey {
+        let copy = |Waiter { position, by, acquire, requests, .. }: &Waiter| Wait {
+            acquire: acquire.clone(),
+            key: table.keys().judge(by, Verb::Read, Target::Lock(acquire.lock.name()), wall).ok().flatten(),
+            waiting_ms: position.waiting_ms(now),
+            uncounted_ms: requests.first().map_or(0, |first| now.ms_since(first.arrived)),
+            requests: requests.len() as u64,
+        };
+        Survey::new(self.queues.all().map(copy).collect(), table, wall)
     }
 
     /// The next time, on the node's own clock, at which a wait ends, a waiting request times out, or a kept position
@@ -372,12 +398,14 @@ impl Arbiter {
         self.claims.contains(fence)
     }
 
-    fn withdraw(&mut self, number: RequestNumber) {
+    /// Returns the request's waiter as it was, if it had one.
+    fn withdraw(&mut self, number: RequestNumber) -> Option<Waiter> {
         self.pending.remove(number);
-        if let Some(Waiter { acquire, .. }) = self.queues.withdraw(number) {
-            let freed = |lock| self.queues.freed(lock, acquire.terms().share, acquire.owner.as_ref());
-            self.freed_by_withdrawals.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
-        }
+        let waiter = self.queues.withdraw(number)?;
+        let acquire = &waiter.acquire;
+        let freed = |lock| self.queues.freed(lock, acquire.terms().share, acquire.owner.as_ref());
+        self.freed_by_withdrawals.extend(acquire.terms().locks().map(|lock| (lock.clone(), freed(lock))));
+        Some(waiter)
     }
 
     /// Adds `freed` to a lock's value in `due_queues`, or removes the lock from there if it has no waiters. Returns the

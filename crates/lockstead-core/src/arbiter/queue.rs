@@ -13,12 +13,12 @@
 //! 2. Every waiting request is listed once in `positions` and once in `ends`.
 //! 3. A waiter is stored once, and its position is listed in the queue of each of its locks.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
+use crate::insight::is_standby;
 use crate::keys::Caller;
 use crate::name::{LockKey, OwnerName, RequestId};
 use crate::request::{Acquire, Op, Request, RequestNumber};
@@ -72,8 +72,6 @@ struct Queue {
     waiters: BTreeMap<QueuePosition, Share>,
     request_ids: HashMap<RequestId, QueuePosition>,
     owners: BTreeSet<(OwnerName, QueuePosition)>,
-    /// The waiters for a pool that prefer another lock. [`Waits`] counts them only there.
-    counted_elsewhere: BTreeSet<QueuePosition>,
 }
 
 /// A summary of the queues. A waiter for a pool counts only for the first lock of its list.
@@ -113,6 +111,8 @@ pub(super) struct Queues {
     /// The kept positions, ordered by when they lapse.
     kept: BTreeSet<(LocalTime, QueuePosition)>,
     kept_places: u64,
+    /// The waiters that are no standbys.
+    urgent: BTreeSet<QueuePosition>,
 }
 
 impl QueuePosition {
@@ -181,10 +181,7 @@ impl Waiter {
 }
 
 impl Queue {
-    fn insert(&mut self, lock: &LockKey, Waiter { position, acquire, .. }: &Waiter) {
-        if acquire.terms().is_pool && *lock != acquire.lock {
-            self.counted_elsewhere.insert(*position);
-        }
+    fn insert(&mut self, Waiter { position, acquire, .. }: &Waiter) {
         if let Some(request_id) = &acquire.request_id {
             self.request_ids.insert(request_id.clone(), *position);
         }
@@ -201,14 +198,7 @@ impl Queue {
         if let Some(owner) = &acquire.owner {
             self.owners.remove(&(owner.clone(), *position));
         }
-        self.counted_elsewhere.remove(position);
         self.waiters.remove(position);
-    }
-
-    /// The oldest of the waiters that [`Waits`] counts for this lock, and their number; `None` without any.
-    fn counted(&self) -> Option<(QueuePosition, usize)> {
-        let oldest = self.waiters.keys().find(|position| !self.counted_elsewhere.contains(position))?;
-        Some((*oldest, self.waiters.len() - self.counted_elsewhere.len()))
     }
 }
 
@@ -223,7 +213,10 @@ impl Queues {
             self.kept_places += waiter.acquire.terms().places();
         }
         for lock in waiter.acquire.terms().locks() {
-            self.locks.entry(lock.clone()).or_default().insert(lock, &waiter);
+            self.locks.entry(lock.clone()).or_default().insert(&waiter);
+        }
+        if !is_standby(&waiter.acquire.metadata) {
+            self.urgent.insert(waiter.position);
         }
         let before = self.waiters.insert(waiter.position, waiter);
         assert!(before.is_none(), "invariant 1 of the queues: two waiters at one place");
@@ -232,6 +225,7 @@ impl Queues {
 
     pub(super) fn remove(&mut self, position: QueuePosition) -> Option<Waiter> {
         let waiter = self.waiters.remove(&position)?;
+        self.urgent.remove(&position);
         for lock in waiter.acquire.terms().locks() {
             let Some(queue) = self.locks.get_mut(lock) else { continue };
             queue.remove(&waiter);
@@ -343,31 +337,14 @@ impl Queues {
         self.ends.len()
     }
 
-    /// How long the oldest waiter has waited, in milliseconds; `None` without any.
+    /// How long the oldest waiter that is no standby has waited, in milliseconds; `None` without any.
     pub(super) fn longest_wait_ms(&self, now: LocalTime) -> Option<u64> {
-        self.waiters.first_key_value().map(|(oldest, _)| oldest.waiting_ms(now))
+        self.urgent.first().map(|oldest| oldest.waiting_ms(now))
     }
 
-    pub(super) fn waits(&self, shown_max: usize, now: LocalTime) -> Waits {
-        let mut shown: Vec<_> = self.locks.iter().filter_map(|(lock, queue)| Some((lock, queue.counted()?))).collect();
-        let locks = shown.len() as u64;
-        shown.sort_unstable_by_key(|(_, (oldest, _))| *oldest);
-        if shown.len() > shown_max {
-            shown[shown_max / 2..].sort_unstable_by_key(|(_, (oldest, count))| (Reverse(*count), *oldest));
-            shown.truncate(shown_max);
-            shown.sort_unstable_by_key(|(_, (oldest, _))| *oldest);
-        }
-        let show = |(lock, (oldest, count)): (&LockKey, (QueuePosition, usize))| WaitedFor {
-            lock: lock.clone(),
-            waiting: count as u64,
-            longest_wait_ms: oldest.waiting_ms(now),
-        };
-        Waits {
-            requests: self.requests() as u64,
-            locks,
-            longest_wait_ms: self.longest_wait_ms(now).unwrap_or(0),
-            shown: shown.into_iter().map(show).collect(),
-        }
+    /// All waiters, in order.
+    pub(super) fn all(&self) -> impl Iterator<Item = &Waiter> {
+        self.waiters.values()
     }
 
     pub(super) fn numbers(&self) -> impl Iterator<Item = RequestNumber> {

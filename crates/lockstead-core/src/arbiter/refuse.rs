@@ -40,6 +40,7 @@ impl RoundBuilder<'_> {
             Ok(key) => self.held_refusal(&waiter.by, &waiter.acquire, waiter.position, key.as_ref()),
             Err(denied) => denied,
         };
+        self.count_refusal(&waiter.acquire, &outcome);
         if let Some(kept) = kept {
             self.arbiter.queues.insert(kept);
             self.push_undo(Undo::Waiter { now_at: Some(waiter.position), before: Some(Box::new(waiter.clone())) });

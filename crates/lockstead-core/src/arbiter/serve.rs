@@ -40,6 +40,7 @@
 use std::collections::HashMap;
 
 use super::Undo;
+use super::acquire::Turn;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter};
 use crate::name::{KeyName, LockKey, OwnerName};
@@ -235,8 +236,8 @@ impl RoundBuilder<'_> {
             return false;
         }
         let Some(waiter) = self.arbiter.queues.remove(position) else { return true };
-        if let Err(refusal) =
-            authorized.and_then(|key| self.grant(&waiter.acquire, lock, &waiter.requests, key.as_ref()))
+        if let Err(refusal) = authorized
+            .and_then(|key| self.grant(&waiter.acquire, lock, &waiter.requests, Turn::Queued(position), key.as_ref()))
         {
             self.refuse_waiter(waiter, &refusal);
             return true;

@@ -141,6 +141,7 @@ impl RoundBuilder<'_> {
             metadata: labels.clone(),
             cooldown: None,
             done: false,
+            waited_ms: 0,
         }
     }
 }

@@ -64,6 +64,17 @@ impl Metadata {
         self.walk().1.collect()
     }
 
+    /// The value of a label.
+    #[must_use]
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.walk().1.find(|(other, _)| *other == key).map(|(_, value)| value)
+    }
+
+    /// The labels with these keys.
+    pub(crate) fn only(&self, keys: &[&str]) -> Self {
+        Self::of(self.walk().1.filter(|(key, _)| keys.contains(key)).collect()).unwrap_or_default()
+    }
+
     /// The number of labels, and the labels.
     fn walk(&self) -> (usize, impl Iterator<Item = (&str, &str)>) {
         let (count, mut rest) = self.0.as_deref().and_then(split_number).unwrap_or_default();

@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::name::{OwnerName, RequestId};
 use crate::record::Hold;
 use crate::shown::{HolderView, MayRead, Unshown, show_holds};
+use crate::terms::Load;
 use crate::units::{Fence, LeaseTime, Ttl};
 
 /// The live holds of one lock: at least one.
@@ -93,7 +94,17 @@ impl Holders {
     /// The oldest holders as a reader sees them at `now`, and how many more there are.
     #[must_use]
     pub fn show(&self, now: LeaseTime, may_read: MayRead<'_>) -> (Vec<HolderView>, Unshown) {
-        show_holds(self.by_fence(), self.totals(), now, may_read)
+        self.show_of(self.by_fence(), now, may_read)
+    }
+
+    /// As [`Holders::show`], for some of them.
+    pub fn show_of<'a>(
+        &'a self,
+        holds: impl Iterator<Item = &'a Hold>,
+        now: LeaseTime,
+        may_read: MayRead<'_>,
+    ) -> (Vec<HolderView>, Unshown) {
+        show_holds(holds, self.totals(), now, may_read)
     }
 
     /// All holds, the oldest first.
@@ -115,6 +126,11 @@ impl Holders {
             Stored::One(hold, _) => Unshown { holders: 1, permits: permits_of(hold) },
             Stored::Indexed(indexed) => Unshown { holders: indexed.holds.len() as u64, permits: indexed.permits },
         }
+    }
+
+    pub(crate) fn load(&self) -> Load {
+        let bound = self.by_bound().next().map_or(u32::MAX, |hold| hold.terms().share.bound());
+        Load { permits: self.totals().permits, bound }
     }
 
     /// The hold with this fence, and when it was stated.

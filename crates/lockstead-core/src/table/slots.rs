@@ -125,6 +125,7 @@ mod tests {
             metadata: Metadata::default(),
             cooldown: None,
             done: false,
+            waited_ms: 0,
         }
     }
 

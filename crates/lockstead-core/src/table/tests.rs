@@ -27,6 +27,7 @@ fn hold(name: &str, fence: u64, deadline: u64) -> Hold {
         metadata: Metadata::default(),
         cooldown: None,
         done: false,
+        waited_ms: 0,
         extent: Extent::default(),
     }
 }

@@ -89,7 +89,7 @@ impl State {
                     assert!(hold.cooldown.is_none(), "a cooldown was renewed");
                     (hold.ttl, hold.deadline) = (ttl, deadline);
                 }
-                Record::Drop { lock, fence, .. } => {
+                Record::Drop { lock, fence, .. } | Record::ExtendedDrop { lock, fence, .. } => {
                     self.holds.remove(&(lock, fence));
                 }
                 Record::EndTime(_) => {}

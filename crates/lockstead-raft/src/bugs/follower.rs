@@ -148,6 +148,7 @@ mod tests {
             metadata: Metadata::default(),
             cooldown: None,
             done: false,
+            waited_ms: 0,
             extent: Extent::default(),
         }
     }

@@ -13,7 +13,7 @@ mod wakers;
 use std::sync::Arc;
 
 use lockstead_core::events::{Change, Event, Position, Ring, Watched};
-use lockstead_core::history::History;
+use lockstead_core::history::{History, PastHold};
 use lockstead_core::{Hold, LeaseTime, LockKey, RequestId};
 
 pub(crate) use lock_log::LockLog;
@@ -152,6 +152,11 @@ impl Feed {
     #[must_use]
     pub fn history(&self) -> &History {
         self.past.history()
+    }
+
+    /// The latest past hold of a lock that `is_wanted`. This may read a good part of the history.
+    pub fn last_end(&self, lock: &LockKey, is_wanted: impl Fn(&PastHold) -> bool) -> Option<PastHold> {
+        self.past.latest_of(lock).find(|past| is_wanted(past)).cloned()
     }
 
     /// All past holds as they are now, for work that would keep the table locked for too long.

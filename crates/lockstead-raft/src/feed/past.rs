@@ -96,6 +96,12 @@ impl Past {
         &self.history
     }
 
+    /// The past holds of a lock, the latest end first.
+    pub(super) fn latest_of<'a>(&'a self, lock: &'a LockKey) -> impl Iterator<Item = &'a PastHold> {
+        let waiting = self.waiting.iter().rev().filter(move |past| past.locks().any(|(_, other)| other == lock));
+        waiting.chain(self.history.of(lock).0)
+    }
+
     pub(super) fn gap(&self) -> Option<u64> {
         self.gap
     }

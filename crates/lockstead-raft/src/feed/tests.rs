@@ -97,6 +97,7 @@ fn hold(names: &str, fence: u64) -> Hold {
         metadata: Metadata::default(),
         cooldown: None,
         done: false,
+        waited_ms: 0,
     }
 }
 

@@ -18,14 +18,14 @@ use tokio::time::Instant;
 use super::queue::AnswerSender;
 use crate::consensus::TermEnd;
 use crate::host::ClockPair;
-use crate::metrics::PartOfWait;
 
 /// The way back to a caller.
 pub(super) struct Sender {
     pub(super) answer: AnswerSender,
     /// The lock of an acquire, for a give-back.
     pub(super) lock: Option<LockKey>,
-    pub(super) part: PartOfWait,
+    /// It is an acquire whose wait goes on in another request.
+    pub(super) is_continued: bool,
 }
 
 /// A round that is decided, and whose answers are not sent yet.

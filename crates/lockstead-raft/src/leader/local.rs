@@ -7,9 +7,10 @@ use std::time::Duration;
 use lockstead_core::{Caller, GiveBack, LocalTime, Op, RequestNumber};
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
+use super::insight::Insight;
 use super::queue::{Decision, Delivery, LeaderQueue, Note, QueuedRequest, pair};
 use super::restating::RestatingRule;
 use crate::error::SubmitError;
@@ -39,16 +40,17 @@ impl From<SubmitError> for Undecided {
 }
 
 pub(crate) struct LocalLeader {
-    node: Arc<Node>,
+    pub(super) node: Arc<Node>,
     /// The queue of the leader task, while one takes requests.
     queue: watch::Receiver<Option<LeaderQueue>>,
     restating: RestatingRule,
     last_number: AtomicU64,
+    pub(super) insight: Insight,
 }
 
 impl LocalLeader {
     pub(crate) fn new(node: Arc<Node>, queue: watch::Receiver<Option<LeaderQueue>>, restating: RestatingRule) -> Self {
-        Self { node, queue, restating, last_number: AtomicU64::new(0) }
+        Self { node, queue, restating, last_number: AtomicU64::new(0), insight: Insight::default() }
     }
 
     /// Whether the leader task takes requests now.
@@ -135,17 +137,10 @@ impl LocalLeader {
         }
     }
 
-    /// Answers `PeerCall::Waits`.
-    pub(crate) async fn waits(&self, shown_max: usize) -> PeerAnswer {
-        let Some(queue) = self.wait_for_queue().await else { return PeerAnswer::NotLeader };
-        let (waits_in, waits) = oneshot::channel();
-        queue.tell(Note::ShowWaits { shown_max, to: waits_in });
-        let Ok(waits) = waits.await else { return PeerAnswer::NotLeader };
-        // A quorum has to confirm the term, because a later leader would have other waiters.
-        match self.node.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
-            Ok(read) if **read.read_log_id().committed_leader_id() == queue.term => PeerAnswer::Waits(waits),
-            _ => PeerAnswer::NotLeader,
-        }
+    /// Has a quorum confirm that this node still leads in this term.
+    pub(super) async fn confirm(&self, term: u64) -> Option<()> {
+        let read = self.node.raft.get_read_linearizer(ReadPolicy::ReadIndex).await.ok()?;
+        (**read.read_log_id().committed_leader_id() == term).then_some(())
     }
 
     /// Asks the leader task to end the hold-off after a restore. Returns `None` if this node does not lead.
@@ -181,7 +176,7 @@ impl LocalLeader {
     }
 
     /// Waits until the task of a newly elected leader takes requests. Returns `None` once this node does not lead.
-    async fn wait_for_queue(&self) -> Option<LeaderQueue> {
+    pub(super) async fn wait_for_queue(&self) -> Option<LeaderQueue> {
         let mut queue = self.queue.clone();
         let mut metrics = self.node.raft.server_metrics();
         loop {

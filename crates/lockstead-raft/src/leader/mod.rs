@@ -3,6 +3,7 @@
 //! The other rooms reach that task only through [`LocalLeader`].
 
 mod flights;
+mod insight;
 mod linger;
 mod local;
 mod pace;

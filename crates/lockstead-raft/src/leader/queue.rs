@@ -12,7 +12,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use lockstead_core::{Caller, GiveBack, LocalTime, LockKey, Op, Outcome, RequestNumber, Waits};
+use lockstead_core::insight::{Recent, Survey};
+use lockstead_core::{Caller, GiveBack, LocalTime, LockKey, Op, Outcome, RequestNumber};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::host::{Bounds, ClockPair};
@@ -61,12 +62,14 @@ pub(crate) enum Note {
     Restate,
     /// An operator says that all holders from before a restore are dead.
     EndHoldOff,
-    /// A caller asks for a list of the waiters.
-    ShowWaits {
-        /// The most locks to list.
-        shown_max: usize,
-        /// The channel for the list.
-        to: oneshot::Sender<Waits>,
+    /// A caller asks for a copy of the queues.
+    Survey(oneshot::Sender<Survey>),
+    /// A caller asks for a copy of the latest figures.
+    Recent {
+        /// How far to look back.
+        window_ms: u64,
+        /// The channel for the copy.
+        to: oneshot::Sender<Recent>,
     },
 }
 

@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;
 
+use lockstead_core::insight::Contention;
 use lockstead_core::lease_clock::ClockReading;
 use lockstead_core::{Arbiter, LeaseClock, LeaseTime, Limits, LocalTime, Now, RequestNumber, Round};
 use tokio::time::{Instant, sleep};
@@ -76,6 +77,7 @@ pub(crate) struct LeaderTask<'a> {
     last_applied_at: Instant,
     pace: Pace,
     linger: Linger,
+    contention: Contention,
     tokens: Tokens,
     give_backs_submitted: u64,
 }
@@ -138,6 +140,7 @@ impl<'a> LeaderTask<'a> {
             last_applied_at: Instant::now(),
             pace: Pace::default(),
             linger: Linger::default(),
+            contention: Contention::new(node.local_clock.now()),
             tokens: Tokens::default(),
             give_backs_submitted: 0,
         }
@@ -169,7 +172,9 @@ impl<'a> LeaderTask<'a> {
             self.node.host.stalls.before(StallPoint::Proposal).await;
             return self.propose(entry.into_bytes(), round, decided_at).await;
         }
-        if !round.answers.is_empty() {
+        if round.answers.is_empty() {
+            self.count(&round);
+        } else {
             let flight = self.flight(round, decided_at, None);
             self.flights.push(flight, confirm_term(self.quorum, self.term.number()));
         }
@@ -319,10 +324,9 @@ impl<'a> LeaderTask<'a> {
         }
         self.linger.answered(round.answers.len(), self.taken + self.inbox.requests.len());
         self.node.metrics.work.count(&round);
-        self.node.metrics.expiries.inc_by(round.expired);
-        self.node.metrics.compaction.restated.inc_by(round.restated);
+        self.count(&round);
         for (answer, sender) in round.answers.into_iter().zip(senders) {
-            self.node.metrics.count(&answer, sender.as_ref().map(|sender| sender.part).unwrap_or_default());
+            self.node.metrics.count(&answer, sender.as_ref().is_some_and(|sender| sender.is_continued));
             let Some(Sender { answer: sender, lock, .. }) = sender else { continue };
             let decision = Decision { outcome: answer.outcome, waited_ms: answer.waited_ms, decided_at };
             let Err(Delivery::Decided(unread)) = sender.deliver(Delivery::Decided(decision)) else { continue };
@@ -330,6 +334,12 @@ impl<'a> LeaderTask<'a> {
                 self.submit_give_back(give_back);
             }
         }
+    }
+
+    /// Adds a round that is final to the metrics and to the figures of `top`.
+    fn count(&mut self, round: &Round) {
+        self.node.metrics.count_round(round);
+        self.contention.add(self.node.local_clock.now(), &round.counted);
     }
 
     /// Closes the queue at the end of the term, and tells each remaining caller whether its request may have taken

@@ -18,7 +18,7 @@ mod work;
 
 use std::time::Duration;
 
-use lockstead_core::{Answer, Denied, LocalTime, Op, Outcome};
+use lockstead_core::{Answer, Denied, LocalTime, Outcome, Round};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -33,26 +33,6 @@ use self::work::WorkMeter;
 /// The codes of refusals. Each series starts at 0, because Prometheus's `increase()` can't see a counter's first value.
 const REFUSAL_CODES: [&str; 7] =
     ["held", "limit_exceeded", "request_id_reused", "not_holder", "unauthenticated", "forbidden", "cancelled"];
-/// A client says itself how long it has waited before. More than this is not believed.
-const EARLIER_MS_MAX: u64 = 86_400_000;
-
-/// The place of a request in a wait that may take several.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct PartOfWait {
-    earlier_ms: u64,
-    is_continued: bool,
-}
-
-impl PartOfWait {
-    pub(crate) fn of(op: &Op) -> Self {
-        match op {
-            Op::Acquire(acquire) if acquire.request_id.is_some() => {
-                Self { earlier_ms: acquire.queued_ms.min(EARLIER_MS_MAX), is_continued: acquire.continued }
-            }
-            _ => Self::default(),
-        }
-    }
-}
 
 /// All metrics of a replica. Clones share their values.
 #[derive(Clone, Debug)]
@@ -60,10 +40,11 @@ pub(crate) struct ReplicaMetrics {
     grants: Counter,
     refusals: Family<[(&'static str, &'static str); 1], Counter>,
     wait_seconds: Histogram,
+    hold_seconds: Histogram,
     pub(crate) waits: WaitMetrics,
     locks_max: Gauge,
     bytes_max: Gauge,
-    pub(crate) expiries: Counter,
+    expiries: Counter,
     pub(crate) give_backs: Counter,
     pub(crate) terms_led: Counter,
     pub(crate) leader_changes: Counter,
@@ -78,14 +59,14 @@ pub(crate) struct ReplicaMetrics {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WaitMetrics {
     requests: Gauge,
-    /// The moment at which the oldest request began to wait, on the node's local clock.
+    /// The moment at which the oldest request that is no standby began to wait, on the node's local clock.
     oldest_since_ms: Gauge,
 }
 
 impl WaitMetrics {
     pub(crate) fn set(&self, requests: usize, longest_wait_ms: Option<u64>, now: LocalTime) {
         self.requests.set(i64::try_from(requests).unwrap_or(i64::MAX));
-        self.oldest_since_ms.set(signed(now.0).saturating_sub(signed(longest_wait_ms.unwrap_or(0))));
+        self.oldest_since_ms.set(longest_wait_ms.map_or(i64::MAX, |ms| signed(now.0).saturating_sub(signed(ms))));
     }
 
     /// How many requests wait.
@@ -93,7 +74,7 @@ impl WaitMetrics {
         u64::try_from(self.requests.get()).unwrap_or(0)
     }
 
-    /// How long the oldest request has waited, in milliseconds. Returns `None` if no request waits.
+    /// How long the oldest request has waited, in milliseconds: 0 if only standbys wait, and `None` if nobody does.
     pub(crate) fn longest_wait_ms(&self, now: LocalTime) -> Option<u64> {
         let waited_ms = signed(now.0).saturating_sub(self.oldest_since_ms.get());
         (self.requests() > 0).then(|| u64::try_from(waited_ms).unwrap_or(0))
@@ -119,6 +100,7 @@ impl ReplicaMetrics {
             grants: Counter::default(),
             refusals,
             wait_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 10)),
+            hold_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 14)),
             waits: WaitMetrics::default(),
             locks_max,
             bytes_max,
@@ -134,19 +116,29 @@ impl ReplicaMetrics {
         }
     }
 
-    /// Counts an answer that this node decided as leader.
-    pub(crate) fn count(&self, answer: &Answer, part: PartOfWait) {
+    /// Counts what has happened in a round, apart from its answers.
+    pub(crate) fn count_round(&self, round: &Round) {
+        let seconds = |ms| Duration::from_millis(ms).as_secs_f64();
+        self.expiries.inc_by(round.expired);
+        self.compaction.restated.inc_by(round.restated);
+        round.waits_ms.iter().for_each(|waited_ms| self.wait_seconds.observe(seconds(*waited_ms)));
+        for ended in round.counted.iter().filter(|counted| counted.figures.holds > 0) {
+            self.hold_seconds.observe(seconds(ended.figures.held_ms));
+        }
+    }
+
+    /// Counts an answer that this node decided as leader. A `continued` acquire is not refused when its time is over.
+    pub(crate) fn count(&self, answer: &Answer, is_continued: bool) {
         let code = match &answer.outcome {
             Outcome::Granted(_) | Outcome::GrantedFromPool(..) => {
                 self.grants.inc();
-                self.wait_seconds.observe(Duration::from_millis(part.earlier_ms + answer.waited_ms).as_secs_f64());
                 return;
             }
             Outcome::GaveBack => {
                 self.give_backs.inc();
                 return;
             }
-            Outcome::Held(held) if part.is_continued && !held.is_done => return,
+            Outcome::Held(held) if is_continued && !held.is_done => return,
             Outcome::Held(_) => "held",
             Outcome::Cancelled => "cancelled",
             Outcome::LimitExceeded { .. } => "limit_exceeded",
@@ -177,8 +169,14 @@ impl ReplicaMetrics {
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register("grants", "Locks granted, renewed and repeated grants included", self.grants.clone());
         registry.register("refusals", "Requests refused, by code", self.refusals.clone());
-        let text = "Time from the arrival of an acquire at the leader until its grant was decided";
+        let text = "Time that the holder of each new hold had waited, unless it was a standby";
         registry.register_with_unit("wait", text, Unit::Seconds, self.wait_seconds.clone());
+        registry.register_with_unit(
+            "hold",
+            "Time from a grant to the end of its hold",
+            Unit::Seconds,
+            self.hold_seconds.clone(),
+        );
         registry.register("waiting", "Requests that wait for a lock on this leader", self.waits.requests.clone());
         let text = "The most locks that this node as leader lets be held at once";
         registry.register("locks_max", text, self.locks_max.clone());

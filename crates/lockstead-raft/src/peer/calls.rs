@@ -17,6 +17,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use lockstead_api::{MemberAnswer, MemberRefusal, MemberRequest};
+use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{
     Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits, WallTime, v1,
 };
@@ -77,6 +78,10 @@ pub(crate) enum PeerCall {
     Standing,
     /// As `Lock4`, for several requests of one caller. None of them may wait, because they are answered together.
     Locks(Caller, Vec<(Op, Vec<OpExtra>)>),
+    /// As `Waits`, for one caller and with who blocks whom.
+    Queues(QueuesAsk),
+    /// Asks the leader for the locks with the highest figures.
+    Top(TopAsk),
 }
 
 /// A field of a request, from level 4 on.
@@ -137,7 +142,7 @@ impl PeerCall {
             Self::Signs | Self::History { .. } => Level::THREE,
             Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
             Self::Locks(_, ops) => ops.iter().map(|(op, _)| op.level()).fold(Level::FOUR, Level::max),
-            Self::Dial(_) | Self::Promote(_) | Self::Standing => Level::FOUR,
+            Self::Dial(_) | Self::Promote(_) | Self::Standing | Self::Queues(_) | Self::Top(_) => Level::FOUR,
         }
     }
 
@@ -226,6 +231,10 @@ pub(crate) enum PeerAnswer {
     Standing(Standing),
     /// What became of each request of a [`PeerCall::Locks`].
     Each(Vec<Forwarded>),
+    /// The report on the queues.
+    Queues(QueueReport),
+    /// The locks with the highest figures.
+    Top(Top),
 }
 
 impl PeerAnswer {

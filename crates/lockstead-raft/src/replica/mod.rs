@@ -17,6 +17,7 @@ use lockstead_api::{
     ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, SnapshotAnswer,
     UnhealthyMember, UpgradeAnswer,
 };
+use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{Caller, ClusterId, Keys, NodeId, Op, Table, Waits, WallTime};
 use prometheus_client::registry::Registry;
 
@@ -160,7 +161,23 @@ impl Replica {
     /// # Errors
     /// [`SubmitError::NoLeader`].
     pub async fn waits(&self, shown_max: usize, time_left: Duration) -> Result<Waits, SubmitError> {
-        self.requests.waits(shown_max, time_left).await
+        self.queues(QueuesAsk::of_all(shown_max), time_left).await.map(Waits::from)
+    }
+
+    /// Reports on the queues that a caller may read, with who blocks whom.
+    ///
+    /// # Errors
+    /// [`SubmitError::NoLeader`].
+    pub async fn queues(&self, ask: QueuesAsk, time_left: Duration) -> Result<QueueReport, SubmitError> {
+        self.requests.queues(ask, time_left).await
+    }
+
+    /// Reports the locks with the highest figures; `None` if the leader is of a release that keeps none.
+    ///
+    /// # Errors
+    /// [`SubmitError::NoLeader`].
+    pub async fn top(&self, ask: TopAsk, time_left: Duration) -> Result<Option<Top>, SubmitError> {
+        self.requests.top(ask, time_left).await
     }
 
     /// Reads this node's table as it is now, which may be stale. [`Replica::read`] is linearizable.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{MemberChange, MemberError, MemberRequest};
+use lockstead_core::insight::QueuesAsk;
 use lockstead_core::{ClusterId, GiveBack, Incarnation, Level, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 
@@ -87,7 +88,12 @@ impl PeerService for Arc<Replica> {
             PeerCall::Record { node_id, member } => self.members.record(node_id, &member).await,
             PeerCall::Restate => self.leader.restate(time_left).await,
             PeerCall::ReadPoint => self.leader.read_point().await,
-            PeerCall::Waits { shown_max } => self.leader.waits(shown_max).await,
+            PeerCall::Waits { shown_max } => {
+                let report = self.leader.queues(&QueuesAsk::of_all(shown_max)).await;
+                report.map_or(PeerAnswer::NotLeader, |report| PeerAnswer::Waits(report.into()))
+            }
+            PeerCall::Queues(ask) => self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues),
+            PeerCall::Top(ask) => self.leader.top(ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Top),
             PeerCall::Raise(level) => self.members.raise(level, time_left).await,
             PeerCall::Mark(level) => {
                 self.node.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)

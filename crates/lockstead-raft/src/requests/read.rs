@@ -7,13 +7,17 @@
 use std::future::Future;
 use std::time::Duration;
 
-use lockstead_core::{Table, Waits};
+use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
+use lockstead_core::{Level, Table, Target};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout_at};
 
 use super::Requests;
 use crate::error::SubmitError;
 use crate::peer::{PeerAnswer, PeerCall};
+
+/// An older leader is asked for this many queues if the caller may read only some.
+const FILTERED_MAX: usize = 1_000;
 
 impl Requests {
     /// Shows the table as it is at some moment after this call.
@@ -32,8 +36,9 @@ impl Requests {
                 Some((asked, index)) if asked + age_max > called => index,
                 _ => {
                     let asked = Instant::now();
-                    let answer = self.ask_leaders(PeerCall::ReadPoint, ends, || self.leader.read_point()).await?;
-                    let PeerAnswer::ReadPoint { index } = answer else {
+                    let answer =
+                        self.ask_leaders(|_| Some(PeerCall::ReadPoint), ends, || self.leader.read_point()).await?;
+                    let Some(PeerAnswer::ReadPoint { index }) = answer else {
                         return Err(SubmitError::NoLeader);
                     };
                     *latest = Some((asked, index));
@@ -51,12 +56,29 @@ impl Requests {
         Ok(())
     }
 
-    /// Asks the leader who waits for which locks.
-    pub(crate) async fn waits(&self, shown_max: usize, time_left: Duration) -> Result<Waits, SubmitError> {
-        let ends = Instant::now() + time_left;
-        match self.ask_leaders(PeerCall::Waits { shown_max }, ends, || self.leader.waits(shown_max)).await? {
-            PeerAnswer::Waits(waits) => Ok(waits),
-            _ => Err(SubmitError::NoLeader),
+    /// Asks the leader who waits for which locks. One of an older release tells less.
+    pub(crate) async fn queues(&self, ask: QueuesAsk, time_left: Duration) -> Result<QueueReport, SubmitError> {
+        let call = |level| match level {
+            _ if level >= Level::FOUR => Some(PeerCall::Queues(ask.clone())),
+            _ if ask.lock.is_some() => None,
+            _ if ask.readable.has(Target::Cluster) => Some(PeerCall::Waits { shown_max: ask.shown_max }),
+            _ => Some(PeerCall::Waits { shown_max: FILTERED_MAX }),
+        };
+        let here = || async { self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues) };
+        match self.ask_leaders(call, Instant::now() + time_left, here).await? {
+            Some(PeerAnswer::Queues(report)) => Ok(report),
+            Some(PeerAnswer::Waits(waits)) => Ok(QueueReport::of_summary(waits, &ask)),
+            _ => Ok(QueueReport::default()),
+        }
+    }
+
+    /// Asks the leader for the highest figures; `None` if it is of an older release.
+    pub(crate) async fn top(&self, ask: TopAsk, time_left: Duration) -> Result<Option<Top>, SubmitError> {
+        let call = |level| (level >= Level::FOUR).then(|| PeerCall::Top(ask.clone()));
+        let here = || async { self.leader.top(ask.clone()).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Top) };
+        match self.ask_leaders(call, Instant::now() + time_left, here).await? {
+            Some(PeerAnswer::Top(top)) => Ok(Some(top)),
+            _ => Ok(None),
         }
     }
 
@@ -67,19 +89,27 @@ impl Requests {
             .with(|state| if state.is_complete() { Ok(show(&state.table)) } else { Err(SubmitError::CatchingUp) })
     }
 
-    /// Sends a read to one leader after another, until one answers it.
+    /// Sends a read to one leader after another, until one answers it. `call` gives the call for a leader that knows a
+    /// level. If it has none, the result is `None`.
     async fn ask_leaders<F: Future<Output = PeerAnswer>>(
         &self,
-        call: PeerCall,
+        call: impl Fn(Level) -> Option<PeerCall>,
         ends: Instant,
         answer_here: impl Fn() -> F,
-    ) -> Result<PeerAnswer, SubmitError> {
+    ) -> Result<Option<PeerAnswer>, SubmitError> {
         let mut leaders = self.node.leaders(ends);
         while let Some(leader) = leaders.next().await {
-            if let Ok(answer @ (PeerAnswer::ReadPoint { .. } | PeerAnswer::Waits(_))) =
-                self.node.ask(&leader, call.clone(), ends, |_| answer_here()).await
+            let is_here = leader.id == self.node.id();
+            let level = if is_here { Level::NEWEST } else { Level::announced_in(&leader.member.version) };
+            let Some(call) = call(level) else { return Ok(None) };
+            if let Ok(
+                answer @ (PeerAnswer::ReadPoint { .. }
+                | PeerAnswer::Waits(_)
+                | PeerAnswer::Queues(_)
+                | PeerAnswer::Top(_)),
+            ) = self.node.ask(&leader, call, ends, |_| answer_here()).await
             {
-                return Ok(answer);
+                return Ok(Some(answer));
             }
         }
         Err(SubmitError::NoLeader)

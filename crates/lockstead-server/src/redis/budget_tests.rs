@@ -84,6 +84,7 @@ impl CountingNode {
             metadata: Metadata::default(),
             cooldown: None,
             done: false,
+            waited_ms: 0,
         };
         let (mut table, records) = (Table::default(), (1..).zip(keys).map(hold).map(Record::Hold).collect());
         table.apply(1, 1, Batch { term: 1, time: LeaseTime(0), records });

@@ -30,6 +30,7 @@ fn hold(name: &str, fence: u64, cooldown: Option<Cooldown>) -> Record {
         metadata: Metadata::default(),
         cooldown: cooldown.map(Box::new),
         done: false,
+        waited_ms: 0,
         extent: Extent::default(),
     })
 }

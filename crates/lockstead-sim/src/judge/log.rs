@@ -126,7 +126,9 @@ impl Judge {
                         fail(Rule::Agreement, Some(&hold.lock), text);
                     }
                 }
-                Record::Drop { fence, reason, .. } => self.end(index, fence, reason),
+                Record::Drop { fence, reason, .. } | Record::ExtendedDrop { fence, reason, .. } => {
+                    self.end(index, fence, reason);
+                }
                 Record::Key(key) => {
                     note(Topic::Other, format!("entry {index}: key {:?} has the scopes {:?}", key.name, key.scopes));
                     revoked.extend(key.is_revoked().then_some(key.name));

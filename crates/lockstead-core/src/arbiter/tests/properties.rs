@@ -144,7 +144,7 @@ impl Model {
                 }
                 self.holds.insert(hold.lock.clone(), hold);
             }
-            Record::Drop { lock, fence, reason } => {
+            Record::Drop { lock, fence, reason } | Record::ExtendedDrop { lock, fence, reason, .. } => {
                 let hold = self.holds.remove(&lock).expect("a drop of nothing");
                 assert_eq!(hold.fence, fence);
                 assert_eq!(now >= hold.deadline, reason == DropReason::Expired, "{reason:?} at {now:?}: {hold:?}");
@@ -309,7 +309,11 @@ impl World {
         });
         let records = batch.map_or_else(Vec::new, |batch| batch.records);
         let released = |record: &Record| match record {
-            Record::Drop { fence, reason, .. } if *reason != DropReason::Expired => Some(fence.0),
+            Record::Drop { fence, reason, .. } | Record::ExtendedDrop { fence, reason, .. }
+                if *reason != DropReason::Expired =>
+            {
+                Some(fence.0)
+            }
             Record::Hold(hold) if hold.cooldown.is_some() => Some(hold.fence.0),
             _ => None,
         };

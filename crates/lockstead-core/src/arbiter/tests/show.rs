@@ -24,6 +24,9 @@ fn show_record(record: &Record) -> String {
     match record {
         Record::Hold(hold) => show_hold(hold),
         Record::Drop { lock, fence, reason } => format!("{}#{} {reason:?}", lock.name(), fence.0),
+        Record::ExtendedDrop { lock, fence, reason, extras } => {
+            format!("{}#{} {reason:?} {extras:?}", lock.name(), fence.0)
+        }
         Record::Restate(Live::Hold(hold)) => format!("again {}", show_hold(hold)),
         Record::Renew { fence, ttl, deadline } => format!("#{} for {} until {}", fence.0, ttl.as_ms(), deadline.0),
         Record::Key(key) => format!("key {} {}", key.name.as_str(), key.revision),

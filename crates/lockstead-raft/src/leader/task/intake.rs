@@ -10,7 +10,6 @@ use super::LeaderTask;
 use crate::consensus::TermEnd;
 use crate::leader::flights::Sender;
 use crate::leader::queue::{Note, QueuedRequest};
-use crate::metrics::PartOfWait;
 
 /// About the most requests that one call of `take_requests` takes from the queue.
 const REQUESTS_AT_ONCE: usize = 4_096;
@@ -170,8 +169,8 @@ impl LeaderTask<'_> {
         for QueuedRequest { number, arrived, ends, by, op, sender: answer } in requests {
             if !answer.is_withdrawn() {
                 self.taken += 1;
-                self.senders
-                    .insert(number, Sender { answer, lock: op.acquired_lock().cloned(), part: PartOfWait::of(&op) });
+                let is_continued = matches!(&op, Op::Acquire(acquire) if acquire.continued);
+                self.senders.insert(number, Sender { answer, lock: op.acquired_lock().cloned(), is_continued });
                 self.arbiter.submit(Request { number, arrived, ends, by, op });
             }
         }
@@ -189,9 +188,15 @@ impl LeaderTask<'_> {
             // This note only wakes the task. The next round asks `RestatingRule` what is due.
             Note::Restate => {}
             Note::EndHoldOff => self.end_hold_off(),
-            Note::ShowWaits { shown_max, to } => {
-                // The caller may have left, and then needs no answer.
-                let _ = to.send(self.arbiter.waits(shown_max, self.node.local_clock.now()));
+            // The caller may have left, and then needs no answer.
+            Note::Survey(to) => {
+                let (now, wall) = (self.node.local_clock.now(), self.vitals.cluster_time());
+                drop(to.send(self.node.machine.with(|state| self.arbiter.survey(&state.table, now, wall))));
+            }
+            Note::Recent { window_ms, to } => {
+                let (now, wall) = (self.node.local_clock.now(), self.vitals.cluster_time());
+                let table = &self.node.machine.lock().table;
+                drop(to.send(self.contention.recent(now, window_ms, table, self.arbiter.survey(table, now, wall))));
             }
         }
     }

@@ -117,6 +117,7 @@ fn hold(name: &str, fence: u64) -> Record {
         metadata: Metadata::default(),
         cooldown: None,
         done: false,
+        waited_ms: 0,
         extent: Extent::default(),
     })
 }

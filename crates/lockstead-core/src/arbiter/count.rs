@@ -1,0 +1,59 @@
+//! The figures that a round reports for the metrics and for `top`. No decision depends on them.
+
+use std::collections::BTreeSet;
+
+use super::Undo;
+use super::decide::RoundBuilder;
+use crate::insight::{Counted, Figures, is_standby};
+use crate::record::Hold;
+use crate::request::{Acquire, Outcome};
+
+/// A client says itself how long it has waited before. More than this is not believed.
+const WAITED_MS_MAX: u64 = 86_400_000;
+
+impl RoundBuilder<'_> {
+    /// Counts the whole wait of a new hold.
+    pub(super) fn count_grant(&mut self, acquire: &Acquire, waited_ms: u64) {
+        if !is_standby(&acquire.metadata) {
+            self.waits_ms.push(waited_ms.min(WAITED_MS_MAX));
+        }
+    }
+
+    /// Counts a hold that its holder has no longer.
+    pub(super) fn count_end(&mut self, hold: &Hold, has_expired: bool) {
+        if hold.is_in_use() && !hold.is_latch() {
+            let mut counted = Counted::of_hold(hold, self.now.wall);
+            counted.figures.expiries = has_expired.into();
+            self.counted.push(counted);
+        }
+    }
+
+    /// Counts a refusal for the lock that was in the way, unless the wait goes on.
+    pub(super) fn count_refusal(&mut self, acquire: &Acquire, outcome: &Outcome) {
+        if let Outcome::Held(held) = outcome
+            && !acquire.continued
+            && !is_standby(&acquire.metadata)
+        {
+            let figures = Figures { refusals: 1, ..Figures::default() };
+            self.counted.push(Counted::of_lock(held.lock.as_ref().unwrap_or(&acquire.lock), figures));
+        }
+    }
+
+    /// Counts the time of each request that has left the queues in this round, or was withdrawn before it. The requests of
+    /// a long wait follow each other, so their times add up to that wait.
+    pub(super) fn count_waits(&mut self, undo: &[Undo]) {
+        let withdrawn = std::mem::take(&mut self.arbiter.withdrawn_waiters);
+        let changed = undo.iter().filter_map(|undo| match undo {
+            Undo::Waiter { before, .. } => before.as_deref(),
+            _ => None,
+        });
+        let mut seen = BTreeSet::new();
+        for waiter in changed.chain(&withdrawn).filter(|waiter| !is_standby(&waiter.acquire.metadata)) {
+            for request in &waiter.requests {
+                if self.arbiter.queues.of_request(request.number).is_none() && seen.insert(request.number) {
+                    self.counted.push(Counted::of_wait(&waiter.acquire, self.now.local.ms_since(request.arrived)));
+                }
+            }
+        }
+    }
+}

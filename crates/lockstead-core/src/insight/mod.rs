@@ -1,0 +1,22 @@
+//! The leader's explanations of why programs wait. Nothing here takes part in a decision.
+//!
+//! - `survey` is a copy of the waiters and of the holds in their way. The leader's task makes it, and the rest of the work
+//!   is done on another thread.
+//! - `party` says which holds and waits belong together, and `chains` finds who blocks whom.
+//! - `queues` reports that to one caller.
+//! - `contention` adds up the waits, holds, refusals and expiries of the last hour, in the bounded memory of `tally`.
+
+mod chains;
+mod contention;
+mod party;
+mod queues;
+mod survey;
+mod tally;
+
+pub use self::chains::Chains;
+pub use self::contention::{Contention, Counted, Recent, Top, TopAsk, WINDOW_MS_MAX};
+pub use self::party::is_standby;
+pub use self::queues::{Link, QueueReport, QueueSummary, QueuesAsk};
+pub use self::survey::Survey;
+pub(crate) use self::survey::Wait;
+pub use self::tally::Figures;

@@ -1,0 +1,229 @@
+//! The report on the queues for one caller, with no lock that its API key may not read.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::chains::{Blocker, Chains, Step};
+use super::survey::Queue;
+use crate::arbiter::{WaitedFor, Waits};
+use crate::keys::{Readable, Target};
+use crate::name::{LockKey, Metadata, OwnerName};
+use crate::units::Fence;
+
+/// The most links of one chain.
+const LINKS_MAX: usize = 32;
+/// No further lock gets a chain once those before it take this many bytes.
+const CHAINS_BYTES_MAX: usize = 128 << 10;
+/// What a link takes beside its texts.
+const LINK_BYTES: usize = 160;
+/// The labels that a link shows.
+const LINK_LABELS: [&str; 3] = ["host", "pid", "program"];
+
+/// A caller's question about the queues.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueuesAsk {
+    /// The locks that the caller may read.
+    pub readable: Readable,
+    /// Only the queue of this lock is wanted, without totals. The report may then be a second old.
+    pub lock: Option<LockKey>,
+    /// The most locks to list.
+    pub shown_max: usize,
+}
+
+/// The queues that a caller may read.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueReport {
+    /// How many requests wait.
+    pub requests: u64,
+    /// How many of them are standbys.
+    pub standbys: u64,
+    /// How many locks have waiters.
+    pub locks: u64,
+    /// The longest wait of a request that is no standby, in milliseconds.
+    pub longest_wait_ms: u64,
+    /// How many possible deadlocks these locks are part of.
+    pub cycles: u64,
+    /// Possible deadlocks first, locks with only standbys last, and else as in [`Waits::shown`].
+    pub shown: Vec<QueueSummary>,
+}
+
+/// A lock that is waited for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QueueSummary {
+    /// Its waiters. The longest wait is a standby's only if all are standbys.
+    pub waited_for: WaitedFor,
+    /// How many of them are standbys.
+    pub standbys: u64,
+    /// What blocks the first that is none, or the one that may be deadlocked.
+    pub chain: Vec<Link>,
+}
+
+/// A holder or an earlier waiter that is in somebody's way. The next link is in its own way.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Link {
+    /// `None` if the caller may not read it. The link then says nothing about its blocker, and is the last.
+    pub lock: Option<LockKey>,
+    /// How long the blocked request has waited, in milliseconds.
+    pub waiting_ms: u64,
+    /// The blocker's fence, and how long it has held the lock in milliseconds; `None` for an earlier waiter.
+    pub hold: Option<(Fence, u64)>,
+    /// The blocker's owner.
+    pub owner: Option<OwnerName>,
+    /// The labels that name the blocker's process.
+    pub labels: Metadata,
+    /// The link is part of a possible deadlock.
+    pub is_in_cycle: bool,
+}
+
+/// A queue while the report is put together.
+struct Row<'a> {
+    lock: &'a LockKey,
+    rank: Rank,
+    /// The wait whose length is shown.
+    oldest: usize,
+    /// The wait at which the chain begins.
+    first: usize,
+    waiting: u64,
+    standbys: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    InCycle,
+    Waiting,
+    OnlyStandbys,
+}
+
+impl Chains {
+    /// The report for one caller.
+    #[must_use]
+    pub fn report(&self, QueuesAsk { readable, lock, shown_max }: &QueuesAsk) -> QueueReport {
+        let may_read = |lock: &LockKey| readable.has(Target::Lock(lock.name()));
+        let (survey, mut report) = (&self.survey, QueueReport::default());
+        let queues = match lock {
+            Some(lock) => survey.places.get(lock).map_or(&[][..], |at| std::slice::from_ref(&survey.queues[*at])),
+            None => &survey.queues,
+        };
+        let mut rows: Vec<_> = queues.iter().filter(|it| may_read(&it.lock)).filter_map(|it| self.row(it)).collect();
+        if lock.is_none() {
+            let mut cycles = BTreeSet::new();
+            for (at, wait) in survey.waits.iter().enumerate().filter(|(_, it)| it.counted_locks().any(may_read)) {
+                report.requests += wait.requests;
+                if wait.is_standby() {
+                    report.standbys += wait.requests;
+                } else {
+                    report.longest_wait_ms = report.longest_wait_ms.max(wait.waiting_ms);
+                }
+                cycles.extend(self.cycles[at]);
+            }
+            (report.locks, report.cycles) = (rows.len() as u64, cycles.len() as u64);
+        }
+        rows.sort_unstable_by_key(|row| (row.rank, row.oldest, row.lock));
+        if rows.len() > *shown_max {
+            rows[shown_max / 2..].sort_by_key(|row| (row.rank, Reverse(row.waiting)));
+            rows.truncate(*shown_max);
+            rows.sort_unstable_by_key(|row| (row.rank, row.oldest, row.lock));
+        }
+        let mut bytes = 0;
+        for Row { lock, rank, oldest, first, waiting, standbys } in rows {
+            let has_chain = bytes < CHAINS_BYTES_MAX && rank != Rank::OnlyStandbys;
+            let chain = if has_chain { self.chain(first, &may_read) } else { Vec::new() };
+            bytes += chain.iter().map(Link::bytes).sum::<usize>();
+            let waited_for =
+                WaitedFor { lock: lock.clone(), waiting, longest_wait_ms: survey.waits[oldest].waiting_ms };
+            report.shown.push(QueueSummary { waited_for, standbys, chain });
+        }
+        report
+    }
+
+    fn row<'a>(&self, Queue { lock, waits, .. }: &'a Queue) -> Option<Row<'a>> {
+        let all = &self.survey.waits;
+        let is_counted = |at: &usize| !all[*at].acquire.terms().is_pool || all[*at].acquire.lock == *lock;
+        let counted = || waits.iter().copied().filter(is_counted);
+        let (waiting, standbys) = (counted().count(), counted().filter(|at| all[*at].is_standby()).count());
+        let oldest = counted().find(|at| !all[*at].is_standby()).or_else(|| counted().next())?;
+        let (rank, first) = match counted().find(|at| self.cycles[*at].is_some()) {
+            Some(first) => (Rank::InCycle, first),
+            None => (if standbys < waiting { Rank::Waiting } else { Rank::OnlyStandbys }, oldest),
+        };
+        Some(Row { lock, rank, oldest, first, waiting: waiting as u64, standbys: standbys as u64 })
+    }
+
+    /// Follows the steps from a wait, until they end, come round, or leave what the caller may read.
+    fn chain(&self, first: usize, may_read: &impl Fn(&LockKey) -> bool) -> Vec<Link> {
+        let (mut chain, mut passed, mut cursor) = (Vec::new(), Vec::new(), Some(first));
+        while let Some(at) = cursor.filter(|at| !passed.contains(at) && chain.len() < LINKS_MAX) {
+            let Some(Step { queue, by, next }) = self.steps[at] else { break };
+            let (lock, waiting_ms) = (&self.survey.queues[queue].lock, self.survey.waits[at].waiting_ms);
+            let hidden = Link { waiting_ms, is_in_cycle: self.cycles[at].is_some(), ..Link::default() };
+            if !may_read(lock) {
+                chain.push(hidden);
+                break;
+            }
+            let (hold, owner, labels) = match by {
+                Blocker::Hold(at) => {
+                    let hold = &self.survey.holds[at];
+                    (Some((hold.fence, self.survey.held_ms(at))), &hold.owner, &hold.metadata)
+                }
+                Blocker::EarlierWait(at) => {
+                    let acquire = &self.survey.waits[at].acquire;
+                    (None, &acquire.owner, &acquire.metadata)
+                }
+            };
+            // Another waiter of the same lock would only name this holder again.
+            if hold.is_some() && chain.iter().any(|link: &Link| link.hold == hold) {
+                break;
+            }
+            let labels = labels.only(&LINK_LABELS);
+            chain.push(Link { lock: Some(lock.clone()), hold, owner: owner.clone(), labels, ..hidden });
+            passed.push(at);
+            cursor = next;
+        }
+        chain
+    }
+}
+
+impl QueuesAsk {
+    /// The question of a caller that may read all locks.
+    #[must_use]
+    pub fn of_all(shown_max: usize) -> Self {
+        Self { readable: Readable::default(), lock: None, shown_max }
+    }
+}
+
+impl Link {
+    fn bytes(&self) -> usize {
+        let texts = [
+            self.lock.as_ref().map(LockKey::len_bytes),
+            self.owner.as_ref().map(|owner| owner.as_str().len()),
+            self.labels.len_bytes(),
+        ];
+        LINK_BYTES + texts.into_iter().flatten().sum::<usize>()
+    }
+}
+
+impl QueueReport {
+    /// What a leader of an older release can tell: no chains and no standbys.
+    #[must_use]
+    pub fn of_summary(waits: Waits, QueuesAsk { readable, lock, shown_max }: &QueuesAsk) -> Self {
+        let Waits { mut requests, mut locks, mut longest_wait_ms, mut shown } = waits;
+        shown.retain(|it| {
+            readable.has(Target::Lock(it.lock.name())) && lock.as_ref().is_none_or(|lock| *lock == it.lock)
+        });
+        if !readable.has(Target::Cluster) {
+            (requests, locks) = (shown.iter().map(|it| it.waiting).sum(), shown.len() as u64);
+            longest_wait_ms = shown.iter().map(|it| it.longest_wait_ms).max().unwrap_or(0);
+        }
+        let summary = |waited_for| QueueSummary { waited_for, standbys: 0, chain: Vec::new() };
+        let shown = shown.into_iter().take(*shown_max).map(summary).collect();
+        Self { requests, locks, longest_wait_ms, shown, ..Self::default() }
+    }
+}
+
+impl From<QueueReport> for Waits {
+    fn from(QueueReport { requests, locks, longest_wait_ms, shown, .. }: QueueReport) -> Self {
+        Self { requests, locks, longest_wait_ms, shown: shown.into_iter().map(|it| it.waited_for).collect() }
+    }
+}
