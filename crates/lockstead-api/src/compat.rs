@@ -256,7 +256,7 @@ impl GetAnswer {
 }
 
 impl From<LockState> for GetAnswer {
-    fn from(LockState { name, held, waiters, stale }: LockState) -> Self {
+    fn from(LockState { name, held, waiters, stale, .. }: LockState) -> Self {
         let waiters = waiters.into_iter().map(|waiter| waiter.body).collect();
         Self { name, holders: held.into_bodies(), waiters, stale }
     }

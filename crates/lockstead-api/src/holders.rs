@@ -6,6 +6,7 @@ use lockstead_core::{HolderView, LockKey, LockView, TermsView, Unshown, Via, Wai
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::insight::Blocker;
 use crate::locks::{HolderBody, LockMode, WaiterBody};
 use crate::operate::BreakAnswer;
 
@@ -157,6 +158,10 @@ pub struct LockState {
     /// The response comes from the node's own table and may be old.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
+    /// Who blocks the first waiter, and who blocks that one in turn. Absent unless it says more than `holders` does, and
+    /// during the first second of a wait.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub chain: Vec<Blocker>,
 }
 
 impl LockState {
@@ -170,7 +175,7 @@ impl LockState {
             any_of: if waiter.terms.is_pool { names_of(&waiter.terms.locks) } else { Vec::new() },
         };
         let (held, waiters) = (Holders::new(name, &view.holders, unshown), view.waiters.iter().map(show).collect());
-        Self { name: name.to_owned(), held, waiters, stale: false }
+        Self { name: name.to_owned(), held, waiters, stale: false, chain: Vec::new() }
     }
 }
 

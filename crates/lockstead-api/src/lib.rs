@@ -14,6 +14,7 @@ mod cluster;
 mod compat;
 mod error;
 mod holders;
+mod insight;
 mod job_settings;
 mod jobs;
 mod keys;
@@ -44,6 +45,7 @@ pub use compat::{
 };
 pub use error::{ErrorBody, ErrorCode, ErrorDetail};
 pub use holders::{BrokenHold, HeldLock, Holder, Holders, LockPage, LockState, Terms, Waiter};
+pub use insight::{Blocker, TopAnswer, TopRow};
 pub use job_settings::{DeclareJobAnswer, DeclareJobBody, PauseJobBody, ResumeJobBody};
 pub use jobs::{
     ChangeJobAnswer, ChangeJobBody, JobBody, JobCounts, JobPage, JobResult, JobState, PauseBody, ReleaseRequest,
@@ -64,7 +66,7 @@ pub use members::{
 pub use operate::{BreakAnswer, BreakBody, CheckAnswer, WaitedForBody, WaitingAnswer};
 pub use query::{
     CheckQuery, Consistency, GetQuery, HistoryQuery, JobQuery, JobsQuery, ListOptions, ListQuery, TerraformQuery,
-    WaitingQuery, WatchQuery,
+    TopQuery, WaitingQuery, WatchQuery,
 };
 pub use read::parse;
 pub use refusal::{MoreDetail, NewerCode, Refusal};
@@ -114,6 +116,8 @@ pub const LIST_PATH: &str = "/v1/locks/list";
 pub const CHECK_PATH: &str = "/v1/locks/check";
 /// The path of what is waited for.
 pub const WAITING_PATH: &str = "/v1/locks/waiting";
+/// The path of the most contended locks.
+pub const TOP_PATH: &str = "/v1/locks/top";
 /// The path of watch.
 pub const WATCH_PATH: &str = "/v1/locks/watch";
 /// The path of history.

@@ -286,7 +286,7 @@ impl From<&WaiterView> for WaiterBody {
     }
 }
 
-fn shown(metadata: &Metadata) -> BTreeMap<String, String> {
+pub(crate) fn shown(metadata: &Metadata) -> BTreeMap<String, String> {
     Vec::from(metadata.clone()).into_iter().collect()
 }
 

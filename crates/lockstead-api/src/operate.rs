@@ -74,10 +74,10 @@ pub struct WaitingAnswer {
     pub waiting: u64,
     /// For how many locks.
     pub locks_waited_for: u64,
-    /// How long the first of them has waited, in milliseconds; 0 if nobody waits.
+    /// How long the first of them that is no standby has waited, in milliseconds; 0 without any.
     pub longest_wait_ms: u64,
-    /// The locks, the one with the longest wait first. If there are more than `limit`, half of these have the longest
-    /// waits, and the others the longest queues.
+    /// The locks: possible deadlocks first, those with only standbys last, and else the longest wait first. If there are
+    /// more than `limit`, half of these have the longest waits, and the others the longest queues.
     pub locks: Vec<WaitedForBody>,
 }
 
@@ -89,7 +89,7 @@ pub struct WaitedForBody {
     pub name: String,
     /// How many requests wait for it. One for a pool counts only for the first lock of its list.
     pub waiting: u64,
-    /// How long the first of them has waited, in milliseconds.
+    /// How long the first of them has waited, in milliseconds. Standbys count only if nobody else waits.
     pub longest_wait_ms: u64,
 }
 

@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use lockstead_core::events::{Position, Watched};
+use lockstead_core::insight::WINDOW_MS_MAX;
 use lockstead_core::name::NAME_BYTES_MAX;
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Fence, LockKey, LockName, Ttl};
@@ -19,6 +20,8 @@ use crate::{LISTED_MAX, OVERDUE_AFTER_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX};
 
 /// How many locks are shown if nobody says how many.
 const LISTED_DEFAULT: u64 = 100;
+/// The most labels by which a list is filtered.
+const LABELS_MAX: usize = 8;
 
 /// How fresh the answer to a read must be.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,6 +76,8 @@ pub struct ListOptions {
     pub contains: String,
     /// How fresh the response must be.
     pub consistency: Consistency,
+    /// Only holders with all these labels are listed. Only the list of locks has any.
+    pub labels: Vec<(String, String)>,
 }
 
 impl ListOptions {
@@ -81,7 +86,7 @@ impl ListOptions {
         if contains.len() > NAME_BYTES_MAX {
             return Err(wrong("contains", format!("at most {NAME_BYTES_MAX} bytes of UTF-8")));
         }
-        Ok(Self { contains, consistency: consistency_of(consistency)? })
+        Ok(Self { contains, consistency: consistency_of(consistency)?, labels: Vec::new() })
     }
 }
 
@@ -111,9 +116,18 @@ impl ListQuery {
     /// # Errors
     /// What is wrong, as the body of a 400.
     pub fn parse_with_options(query: &str) -> Result<(Self, ListOptions), ErrorBody> {
-        let [prefix, after, limit, contains, consistency] =
-            fields(query, ["prefix", "after", "limit", "contains", "consistency"])?;
-        Ok((Self::of(prefix, after, limit)?, ListOptions::of(contains, consistency.as_deref())?))
+        let (labels, others): (Vec<_>, Vec<_>) = query.split('&').partition(|pair| pair.starts_with("label="));
+        let [prefix, after, limit, contains, consistency, label] =
+            fields(&others.join("&"), ["prefix", "after", "limit", "contains", "consistency", "label"])?;
+        let mut texts = Vec::from_iter(label);
+        for pair in labels {
+            texts.extend(fields(pair, ["label"])?.into_iter().flatten());
+        }
+        let pairs = texts.iter().map(|text| text.split_once('=').map(|(key, value)| (key.into(), value.into())));
+        let labels = pairs.collect::<Option<Vec<_>>>().filter(|labels| labels.len() <= LABELS_MAX);
+        let labels = labels.ok_or_else(|| wrong("label", format!("KEY=VALUE, at most {LABELS_MAX} times")))?;
+        let options = ListOptions { labels, ..ListOptions::of(contains, consistency.as_deref())? };
+        Ok((Self::of(prefix, after, limit)?, options))
     }
 
     fn of(prefix: Option<String>, after: Option<String>, limit: Option<String>) -> Result<Self, ErrorBody> {
@@ -210,6 +224,34 @@ impl WaitingQuery {
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
         let [limit] = fields(query, ["limit"])?;
         Ok(Self { limit: listed_max(limit)? })
+    }
+}
+
+/// The query of `GET /v1/locks/top`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TopQuery {
+    /// What the names begin with.
+    pub prefix: String,
+    /// How far to look back, in milliseconds.
+    pub window_ms: u64,
+    /// How many names are shown for each figure.
+    pub limit: usize,
+}
+
+impl TopQuery {
+    /// Reads a query, without its `?`.
+    ///
+    /// # Errors
+    /// What is wrong, as the body of a 400.
+    pub fn parse(query: &str) -> Result<Self, ErrorBody> {
+        let [prefix, window_ms, limit] = fields(query, ["prefix", "window_ms", "limit"])?;
+        let prefix = Some(prefix.unwrap_or_default()).filter(|prefix| prefix.len() <= NAME_BYTES_MAX);
+        Ok(Self {
+            prefix: prefix.ok_or_else(|| wrong("prefix", format!("at most {NAME_BYTES_MAX} bytes of UTF-8")))?,
+            window_ms: number("window_ms", window_ms, 1..=WINDOW_MS_MAX, Some(900_000))?,
+            limit: usize::try_from(number("limit", limit, 1..=100, Some(10))?).unwrap_or(usize::MAX),
+        })
     }
 }
 

@@ -13,6 +13,7 @@ use crate::error::{ErrorBody, ErrorCode, ErrorDetail};
 use crate::holders::Holders;
 use crate::jobs::{PauseBody, RunBody};
 use crate::locks::rfc3339;
+use crate::watch::PastHold;
 
 macro_rules! newer_codes {
     ($(#[doc = $about:literal] $code:ident = $text:literal, $status:literal;)*) => {
@@ -122,6 +123,9 @@ pub struct MoreDetail {
     /// `held` and `already_done`, with a `schedule`: signs that it or its zone is not what you meant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// `not_holder`: the hold as the history has it, if the node still knows how it ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended: Option<Box<PastHold>>,
 }
 
 #[derive(Serialize, JsonSchema)]

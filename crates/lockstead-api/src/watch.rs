@@ -152,6 +152,9 @@ pub struct PastHold {
     pub ended_at: String,
     /// The time between the two, in milliseconds.
     pub held_ms: u64,
+    /// How long the holder had waited for the lock, in milliseconds. It is 0 below cluster level 4.
+    #[serde(default)]
+    pub waited_ms: u64,
     /// `released`, `expired`, `broken`, `given_back` if the grant reached nobody, or `done` if the work was finished and
     /// the lock was kept.
     pub why: String,
@@ -163,7 +166,8 @@ pub struct PastHold {
     /// For a run of a scheduled job: when its period began.
     #[serde(default)]
     pub period: Option<String>,
-    /// For such a run: `done`, `failed`, `timed_out`, `expired` or `broken`. Null if it had no result.
+    /// `done`, `failed` or `timed_out`, as the holder has reported it. A run of a scheduled job can also be `expired` or
+    /// `broken`. Null without a result.
     #[serde(default)]
     pub result: Option<String>,
     /// The exit code of a command that `failed`, if it was reported.
@@ -192,6 +196,7 @@ impl PastHold {
             acquired_at,
             ended_at,
             held_ms,
+            waited_ms: past.hold.waited_ms.into(),
             why,
             reason,
             broken_by: details.broken_by.map(|key| key.as_str().to_owned()),

@@ -27,6 +27,7 @@
 //! 4. No lock token, owner or secret of an API key reaches a log line of this crate or a metric's label. Audit lines
 //!    name keys, and the locks that operators broke, with the reason. Metrics name no locks but those of scheduled jobs.
 
+mod claim;
 mod config;
 mod gate;
 mod http;

@@ -10,6 +10,7 @@ use lockstead_api::{
     ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, REQUEST_GRACE_MS,
     SnapshotAnswer, UnhealthyMember, UpgradeAnswer,
 };
+use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
 use lockstead_raft::{
     Feed, LeaderView, LeaderWork, NotReady, Replica, Reply, SnapshotError, SubmitError, Undelivered, wall_time,
@@ -102,6 +103,20 @@ pub trait Locks: Clone + Send + Sync + 'static {
 
     /// As [`Replica::waits`].
     fn waits(&self, shown_max: usize, time_left: Duration) -> impl Future<Output = Result<Waits, SubmitError>> + Send;
+
+    /// As [`Replica::queues`]. By default it has only what [`Locks::waits`] tells.
+    fn queues(
+        &self,
+        ask: QueuesAsk,
+        time_left: Duration,
+    ) -> impl Future<Output = Result<QueueReport, SubmitError>> + Send {
+        async move { self.waits(ask.shown_max, time_left).await.map(|waits| QueueReport::of_summary(waits, &ask)) }
+    }
+
+    /// As [`Replica::top`]. By default a node keeps no figures.
+    fn top(&self, _ask: TopAsk, _time_left: Duration) -> impl Future<Output = Result<Option<Top>, SubmitError>> + Send {
+        async { Ok(None) }
+    }
 }
 
 /// The part of a node that serves operators, and reports its status.
@@ -275,6 +290,18 @@ impl Locks for Arc<Replica> {
 
     fn waits(&self, shown_max: usize, time_left: Duration) -> impl Future<Output = Result<Waits, SubmitError>> + Send {
         Replica::waits(self, shown_max, time_left)
+    }
+
+    fn queues(
+        &self,
+        ask: QueuesAsk,
+        time_left: Duration,
+    ) -> impl Future<Output = Result<QueueReport, SubmitError>> + Send {
+        Replica::queues(self, ask, time_left)
+    }
+
+    fn top(&self, ask: TopAsk, time_left: Duration) -> impl Future<Output = Result<Option<Top>, SubmitError>> + Send {
+        Replica::top(self, ask, time_left)
     }
 }
 

@@ -1,14 +1,15 @@
 //! The one translation of the leader's outcomes into the JSON bodies and the errors of the API.
 
 use lockstead_api::{
-    AcquireAnswer, AcquireRequest, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted, KeyAnswer,
-    LockState, NewerCode, PauseBody, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
+    AcquireAnswer, AcquireRequest, Blocker, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted,
+    KeyAnswer, LockState, NewerCode, PauseBody, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
 };
 use lockstead_core::jobs::{Due, Job, JobRefusal, Pause};
-use lockstead_core::{Cancel, Denied, Level, Outcome, Target, Unshown};
+use lockstead_core::{Cancel, Denied, Level, LockView, Outcome, Target, Unshown};
 use lockstead_raft::{Reply, SubmitError};
 use serde::Serialize;
 
+use crate::claim::Claim;
 use crate::jobs::timetable::Period;
 use crate::refused::Refused;
 
@@ -22,6 +23,10 @@ pub(crate) struct RequestEcho {
     newest_feature: Option<(&'static str, Level)>,
     /// The run of an acquire with a schedule.
     pub(crate) run: Option<Box<Run>>,
+    /// The hold that an operation of a batch is about.
+    pub(crate) claim: Option<Claim>,
+    /// The chain of a `get`.
+    pub(crate) chain: Vec<Blocker>,
 }
 
 /// The run that an acquire with a schedule has asked for.
@@ -35,7 +40,14 @@ pub(crate) struct Run {
 
 impl RequestEcho {
     pub(crate) fn about(name: &str) -> Self {
-        Self { name: name.to_owned(), names: Vec::new(), newest_feature: None, run: None }
+        Self {
+            name: name.to_owned(),
+            names: Vec::new(),
+            newest_feature: None,
+            run: None,
+            claim: None,
+            chain: Vec::new(),
+        }
     }
 
     pub(crate) fn of_cancel(cancel: &Cancel) -> Self {
@@ -47,13 +59,20 @@ impl RequestEcho {
         let name = names.iter().chain(&body.name).chain(body.any_of.iter().flatten()).next();
         let of_pool = body.any_of.is_some().then_some(("pools", Level::THREE));
         let newest_feature = body.continued.then_some(("continued waits", Level::FOUR)).or(of_pool);
-        Self { name: name.cloned().unwrap_or_default(), names, newest_feature, run: None }
+        Self {
+            name: name.cloned().unwrap_or_default(),
+            names,
+            newest_feature,
+            run: None,
+            claim: None,
+            chain: Vec::new(),
+        }
     }
 }
 
 /// The JSON body for a successful outcome, or the error for a refusal.
 pub(crate) fn body_of(
-    RequestEcho { name, names, newest_feature, run }: RequestEcho,
+    RequestEcho { name, names, newest_feature, run, chain, .. }: RequestEcho,
     reply: Reply,
 ) -> Result<Vec<u8>, Refused> {
     let Reply { outcome, waited_ms } = reply;
@@ -76,8 +95,8 @@ pub(crate) fn body_of(
         }
         Outcome::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, &renewal))),
         Outcome::Released => return Ok(encoded(&ReleaseAnswer { name: name.to_owned() })),
-        Outcome::Got(view) => return Ok(encoded(&LockState::new(name, &view, Unshown::default()))),
-        Outcome::GotPart(view, unshown) => return Ok(encoded(&LockState::new(name, &view, unshown))),
+        Outcome::Got(view) => return Ok(lock_state(name, &view, Unshown::default(), chain)),
+        Outcome::GotPart(view, unshown) => return Ok(lock_state(name, &view, unshown, chain)),
         Outcome::Broken(broken) => return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &[]))),
         Outcome::BrokenSeveral(broken, locks) => {
             return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &locks)));
@@ -116,6 +135,12 @@ pub(crate) fn body_of(
         Outcome::RequestIdReused => request_id_reused(),
     };
     Err(refused.into())
+}
+
+fn lock_state(name: &str, view: &LockView, unshown: Unshown, chain: Vec<Blocker>) -> Vec<u8> {
+    let mut state = LockState::new(name, view, unshown);
+    state.chain = chain;
+    encoded(&state)
 }
 
 fn job_refused(refusal: &JobRefusal, run: Option<(&Due, Period)>) -> Refusal {

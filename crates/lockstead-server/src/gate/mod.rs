@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lockstead_api::{ErrorBody, ErrorCode, key_hash};
-use lockstead_core::{Caller, Denied, KeyHash, Keys, Target, Verb};
+use lockstead_core::{Caller, Denied, KeyHash, Keys, Readable, Target, Verb};
 use lockstead_raft::Role;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -42,6 +42,8 @@ const KEY_CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 const UNKNOWN_KEYS_PER_SECOND: u32 = 100;
 /// How many refused requests are logged per second.
 const REFUSALS_PER_SECOND: u32 = 10;
+/// For how many lost locks the history is searched per second. A search keeps the table locked for up to half a millisecond.
+const HISTORY_SEARCHES_PER_SECOND: u32 = 200;
 /// The pause between two measurements of how long a task waits for a worker thread.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
 /// The least time between two warnings about an overload.
@@ -55,6 +57,7 @@ pub(crate) struct Gate<N> {
     pub(crate) load: Load,
     renewal_percent: AtomicU64,
     unknown_keys: RateLimit,
+    history_searches: RateLimit,
     refusals: Arc<RateLimit>,
 }
 
@@ -67,6 +70,7 @@ impl<N: Locks> Gate<N> {
             load: Load::default(),
             renewal_percent: AtomicU64::new(0),
             unknown_keys: RateLimit::new(UNKNOWN_KEYS_PER_SECOND),
+            history_searches: RateLimit::new(HISTORY_SEARCHES_PER_SECOND),
             refusals: Arc::new(RateLimit::new(REFUSALS_PER_SECOND)),
         }
     }
@@ -112,6 +116,12 @@ impl<N: Locks> Gate<N> {
             return Ok(());
         }
         Err(ErrorBody::denied(Denied::UnknownKey, Target::Cluster).into())
+    }
+
+    /// The locks that the caller may read, by this node's own table.
+    pub(crate) fn readable(&self, by: &Caller) -> Result<Readable, ErrorBody> {
+        let now = self.node.cluster_time();
+        self.node.with_keys(|keys| keys.readable(by, now)).map_err(|denied| ErrorBody::denied(denied, Target::Cluster))
     }
 
     /// Checks that the caller may do this, by this node's own table. That table may be a moment behind.
@@ -206,6 +216,11 @@ impl<N: Locks> Gate<N> {
         if let Some(mut line) = self.begin_audit_line(by, sender, call) {
             line.status = Some(ErrorCode::Forbidden.http_status());
         }
+    }
+
+    /// Whether the rate limit allows one more search for the end of a hold.
+    pub(crate) fn may_search_history(&self) -> bool {
+        self.history_searches.allow()
     }
 
     /// Whether the rate limit allows one more log line about a refused request.

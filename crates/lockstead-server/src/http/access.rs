@@ -37,6 +37,8 @@ pub(super) enum Need {
     Link,
     /// Permission to read the whole cluster. A node's certificate is enough, because nodes find each other this way.
     ReadCluster,
+    /// As `ReadCluster`, or the scope for the metrics alone.
+    Metrics,
     /// Permission to read the whole cluster, checked with a linearizable read, because a backup has the hashes of all
     /// keys.
     Backup,
@@ -44,6 +46,8 @@ pub(super) enum Need {
     Admin,
     /// Any API key. The leader or the handler checks what it allows.
     Key,
+    /// As `Key`, or a node's certificate.
+    KeyOrNode,
     /// As `Key`, but the key may also be the password of basic authentication, which is how Terraform sends it.
     Password,
 }
@@ -141,7 +145,11 @@ fn identify<N: Node>(shared: &Shared<N>, need: Need, sender: Sender, headers: &H
     let password = after("basic").filter(|_| need == Need::Password).and_then(password_in);
     match shared.gate.identify(sender, after("bearer").or(password.as_deref())) {
         Some(by) => Ok(by),
-        None if need == Need::ReadCluster && sender.role == Some(Role::Node) => Ok(Caller::Trusted),
+        None if matches!(need, Need::ReadCluster | Need::Metrics | Need::KeyOrNode)
+            && sender.role == Some(Role::Node) =>
+        {
+            Ok(Caller::Trusted)
+        }
         None => {
             let message = "a key is needed: in LOCKSTEAD_KEY for the command line and the clients, else in the header \
                            authorization: Bearer lsk_…";
@@ -159,11 +167,20 @@ fn password_in(credentials: &str) -> Option<String> {
 async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(), Refused> {
     shared.gate.admit(by).await?;
     match need {
-        Need::Nothing | Need::Link | Need::Key | Need::Password => Ok(()),
+        Need::Nothing | Need::Link | Need::Key | Need::KeyOrNode | Need::Password => Ok(()),
+        Need::Metrics if shared.gate.readable(by)?.has_metrics() => Ok(()),
+        Need::Metrics => shared.gate.check_locally(by, Verb::Read, Target::Cluster).map_err(with_metrics_scope),
         Need::ReadCluster => shared.gate.check_locally(by, Verb::Read, Target::Cluster),
         Need::Backup => Box::pin(shared.gate.check(by, Verb::Read, Target::Cluster)).await,
         Need::Admin => Box::pin(shared.gate.check(by, Verb::Admin, Target::Cluster)).await,
     }
+}
+
+/// Names the scope that is enough for the metrics.
+fn with_metrics_scope(refused: Refused) -> Refused {
+    let mut refusal = Refusal::from(refused);
+    refusal.body.error.message += ", nor \"read:/metrics\"";
+    refusal.into()
 }
 
 /// Says how to get a backup if its API key can't be checked. This node's own table won't do: the key may be revoked.

@@ -17,6 +17,7 @@ mod browser;
 mod connection;
 mod leader_headers;
 mod long_body;
+mod losses;
 mod name_search;
 mod observed;
 mod response;

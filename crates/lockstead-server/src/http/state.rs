@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lockstead_api::{Consistency, ErrorBody, ErrorCode, REQUEST_GRACE_MS};
 use lockstead_core::jobs::RunResult;
-use lockstead_core::{Caller, Level, LockKey, Op, Outcome, Release, Table, Target, Verb};
+use lockstead_core::{Caller, Denied, Level, LockKey, Op, Outcome, Readable, Release, Table, Target, Verb};
 use lockstead_raft::Reply;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -15,6 +15,7 @@ use super::leader_headers::LeaderHeaders;
 use super::response::{self, HttpResult};
 use super::state_age::StateAge;
 use super::streams::Streams;
+use crate::claim::Claim;
 use crate::config::{ServerConfig, waits_max};
 use crate::gate::{Gate, WaitPermit};
 use crate::metrics::Metrics;
@@ -103,11 +104,22 @@ impl<N: Locks> Shared<N> {
     }
 
     pub(super) async fn submit_with(&self, by: Caller, echo: RequestEcho, op: Op) -> HttpResult {
-        let time_left = Duration::from_millis(REQUEST_GRACE_MS);
-        let reply = self.node.submit(by, op, time_left).await?;
-        self.gate.load.note_delay(Duration::from_millis(reply.waited_ms));
-        // Nothing may be awaited between the node's reply and the response (invariant 1 of the crate).
+        let claim = Claim::of(&op);
+        let reply = self.decide(by.clone(), op).await?;
+        if let Some(claim) = claim.filter(|_| matches!(reply.outcome, Outcome::NotHolder))
+            && let Some(refusal) = Box::pin(self.why_not_holder(&by, &claim)).await
+        {
+            return Err(refusal.into());
+        }
+        // Nothing may be awaited between a renewal and its response (invariant 1 of the crate).
         response::decided(echo, reply)
+    }
+
+    /// Has the leader decide an operation that does not wait.
+    pub(super) async fn decide(&self, by: Caller, op: Op) -> Result<Reply, Refused> {
+        let reply = self.node.submit(by, op, Duration::from_millis(REQUEST_GRACE_MS)).await?;
+        self.gate.load.note_delay(Duration::from_millis(reply.waited_ms));
+        Ok(reply)
     }
 
     /// Takes a place in the waiting room for a request that may wait for `wait_ms`. If the room is full, the request gets
@@ -182,14 +194,35 @@ impl<N: Locks> Shared<N> {
         target: Target<'_>,
         show: impl FnOnce(&Table) -> T,
     ) -> Result<T, Refused> {
-        if matches!(by, Caller::Key(_)) && self.node.is_cut_off() {
-            let message =
-                "this node can't reach a leader, so it can't tell whether the key is still valid: try another node";
-            return Err(ErrorBody::new(ErrorCode::NoLeader, message).retry_after_ms(1_000).into());
-        }
+        self.check_in_touch(by)?;
         let judge_and_show =
             |table: &Table| table.keys().judge(by, Verb::Read, target, self.node.cluster_time()).map(|_| show(table));
         self.node.read_now(judge_and_show)?.map_err(|denied| ErrorBody::denied(denied, target).into())
+    }
+
+    /// The locks that the caller may read, if some of them can have this prefix. A linearizable read also brings this
+    /// node's table up to date.
+    pub(super) async fn readable_under(
+        &self,
+        consistency: Consistency,
+        by: &Caller,
+        prefix: &str,
+    ) -> Result<Readable, Refused> {
+        match consistency {
+            Consistency::Linearizable => self.node.read(|_| (), READ_TIME_MAX).await?,
+            Consistency::Stale => self.check_in_touch(by)?,
+        }
+        let readable = self.gate.readable(by)?;
+        Ok(check_some_part(&readable, prefix).map(|()| readable)?)
+    }
+
+    fn check_in_touch(&self, by: &Caller) -> Result<(), ErrorBody> {
+        if matches!(by, Caller::Key(_)) && self.node.is_cut_off() {
+            let message =
+                "this node can't reach a leader, so it can't tell whether the key is still valid: try another node";
+            return Err(ErrorBody::new(ErrorCode::NoLeader, message).retry_after_ms(1_000));
+        }
+        Ok(())
     }
 
     /// A function that says whether the caller may read a lock. Each call of it takes the table's lock.
@@ -197,4 +230,12 @@ impl<N: Locks> Shared<N> {
         let now = self.node.cluster_time();
         move |lock| self.node.with_keys(|keys| keys.readable_by(by, now)(lock))
     }
+}
+
+/// Refuses a prefix under which the caller may read nothing, because an empty list would look like an answer.
+pub(super) fn check_some_part(readable: &Readable, prefix: &str) -> Result<(), ErrorBody> {
+    if readable.parts_of(prefix).is_empty() {
+        return Err(ErrorBody::denied(Denied::Lacks(Verb::Read), Target::Prefix(prefix)));
+    }
+    Ok(())
 }

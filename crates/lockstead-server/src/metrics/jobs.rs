@@ -13,7 +13,7 @@ use crate::config::ServerConfig;
 use crate::jobs::overdue::Overdue;
 use crate::node::Locks;
 
-/// The most jobs that have series of their own. Those that are overdue come first.
+/// The most jobs that have series of their own. Those that are overdue or have failed come first.
 const NAMED_MAX: usize = 1_000;
 
 pub(super) struct JobMetrics<N> {
@@ -50,19 +50,26 @@ impl<N: Locks> Collector for JobMetrics<N> {
         let Ok(jobs) = self.node.read_now(|table| table.jobs().clone()) else { return Ok(()) };
         let mut judged = self.judge(&jobs, self.node.cluster_time());
         let overdue = judged.iter().filter(|(_, is_overdue)| *is_overdue).count() as u64;
+        let failed = judged.iter().filter(|(job, _)| has_failed(job)).count() as u64;
         for (name, help, value) in [
             ("jobs", "Records of scheduled jobs, as this node knows.", jobs.count()),
             ("jobs_overdue", "Scheduled jobs that have missed a period.", overdue),
+            ("jobs_failed", "Scheduled jobs whose last result is a failure.", failed),
         ] {
             encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)?;
         }
         judged.retain(|(job, _)| self.is_named(job));
-        judged.sort_by_key(|(_, is_overdue)| !is_overdue);
+        judged.sort_by_key(|(job, is_overdue)| (!is_overdue, !has_failed(job)));
         judged.truncate(NAMED_MAX);
         let help = "Whether this scheduled job has missed a period.";
         let mut family = encoder.encode_descriptor("job_overdue", help, None, MetricType::Gauge)?;
         for (job, is_overdue) in &judged {
             family.encode_family(&[("name", label_value(job))])?.encode_gauge(&u64::from(*is_overdue))?;
+        }
+        let help = "Whether the last result of this scheduled job is a failure.";
+        let mut family = encoder.encode_descriptor("job_failed", help, None, MetricType::Gauge)?;
+        for (job, _) in &judged {
+            family.encode_family(&[("name", label_value(job))])?.encode_gauge(&u64::from(has_failed(job)))?;
         }
         let (name, help) = ("job_last_success_timestamp_seconds", "When the last successful run of this job ended.");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -72,6 +79,11 @@ impl<N: Locks> Collector for JobMetrics<N> {
         }
         Ok(())
     }
+}
+
+/// A retry that is running changes nothing, so that an alert doesn't flap. A pause says that somebody knows.
+fn has_failed(Job { notes, last_success, last_failure, .. }: &Job) -> bool {
+    notes.pause.is_none() && last_failure.as_ref().map(|run| run.fence) > last_success.as_ref().map(|run| run.fence)
 }
 
 /// The job's name, escaped for the text format, which the encoder doesn't do. That format has no escape for most control

@@ -41,6 +41,7 @@ pub(crate) struct Metrics {
     pub(crate) connections: Gauge,
     /// The open streams of events.
     pub(crate) watchers: Gauge,
+    pub(crate) possible_deadlocks: Gauge,
     /// In seconds.
     pub(crate) queue_delay: Gauge<f64, AtomicU64>,
     /// From 0 to 1.
@@ -73,10 +74,27 @@ impl Metrics {
         let renewal_load = Gauge::<f64, AtomicU64>::default();
         let text = "How much of this leader's capacity renewals have taken in the last 30 seconds";
         prefixed.register("renewal_load_ratio", text, renewal_load.clone());
+        let possible_deadlocks = Gauge::default();
+        prefixed.register(
+            "possible_deadlocks",
+            "Cycles of waits on this leader that have lasted",
+            possible_deadlocks.clone(),
+        );
         let disk = DiskMetrics::default();
         prefixed.register_collector(Box::new(disk.clone()));
         let registry = Arc::new(Mutex::new(registry));
-        Self { registry, requests, connections, watchers, queue_delay, waiting_room_used, renewal_load, disk, overdue }
+        Self {
+            registry,
+            requests,
+            connections,
+            watchers,
+            possible_deadlocks,
+            queue_delay,
+            waiting_room_used,
+            renewal_load,
+            disk,
+            overdue,
+        }
     }
 
     /// The current values, in the `OpenMetrics` text format.

@@ -23,6 +23,7 @@ use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
 use super::locks::{EXAMPLE_TOKEN, check_acquire};
+use crate::claim::Claim;
 use crate::http::access::Need;
 use crate::http::body::read;
 use crate::http::response::{self, HttpResult};
@@ -97,7 +98,7 @@ async fn batch<N: Node>(
     body.extend_from_slice(br#"{"answers":["#);
     let mut counted = Vec::with_capacity(decided.len());
     for (number, (route, decided)) in decided.into_iter().enumerate() {
-        let (status, part) = match decided.and_then(|(echo, reply)| deliver(echo, reply, body.len())) {
+        let (status, part) = match decided.and_then(|(echo, reply)| deliver((&shared, &by), echo, reply, body.len())) {
             Ok(part) => (StatusCode::OK, part),
             Err(refused) => response::error_parts(&refused.into()),
         };
@@ -155,7 +156,10 @@ async fn decide<'a, N: Node>(
     let (mut plain, mut runs) = (Vec::with_capacity(operations.len()), Vec::new());
     let sort = |text: Box<RawValue>| {
         let (route, checked) = check(&text, shared.config.ttl_ms_max);
-        let sorted = checked.map(|(echo, checked)| {
+        let sorted = checked.map(|(mut echo, checked)| {
+            if let Checked::Plain(op) = &checked {
+                echo.claim = Claim::of(op);
+            }
             let is_run = matches!(checked, Checked::Scheduled(..));
             match checked {
                 Checked::Plain(Op::Release(release)) => plain.push(shared.release(release)),
@@ -214,7 +218,16 @@ fn check(text: &RawValue, ttl_ms_max: u64) -> (&'static str, Result<(RequestEcho
     }
 }
 
-fn deliver(echo: RequestEcho, reply: Undelivered<'_>, response_bytes: usize) -> Result<Vec<u8>, Refused> {
+fn deliver<N: Node>(
+    (shared, by): (&Shared<N>, &Caller),
+    echo: RequestEcho,
+    reply: Undelivered<'_>,
+    response_bytes: usize,
+) -> Result<Vec<u8>, Refused> {
+    let is_lost = matches!(reply.peek().outcome, Outcome::NotHolder) && response_bytes < RESPONSE_FULL_BYTES;
+    if let Some(refusal) = echo.claim.as_ref().filter(|_| is_lost).and_then(|it| shared.why_not_holder_now(by, it)) {
+        return Err(refusal.into());
+    }
     if response_bytes >= RESPONSE_FULL_BYTES && matches!(reply.peek().outcome, Outcome::Held(_)) {
         let message = "the response has no room left for the holders of this lock: send this acquire alone";
         return Err(ErrorBody::new(ErrorCode::TooLarge, message).into());

@@ -8,8 +8,10 @@ use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use lockstead_api::HealthAnswer;
+use lockstead_core::insight::QueuesAsk;
 use serde_json::json;
 
+use super::insight::ASIDE_TIME_MAX;
 use crate::http::access::Need;
 use crate::http::response;
 use crate::http::router::Routes;
@@ -30,7 +32,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .responds::<HealthAnswer>(&json!({"status": "ready"}))
         .responds_unready();
     routes
-        .add(Need::ReadCluster, Method::GET, "/metrics", "Show the metrics of this node.", get(metrics::<N>))
+        .add(Need::Metrics, Method::GET, "/metrics", "Show the metrics of this node.", get(metrics::<N>))
         .responds_as(OPENMETRICS, &json!({}))
         .fails_with(&[]);
 }
@@ -50,6 +52,12 @@ fn health(status: &str) -> HealthAnswer {
     HealthAnswer { status: status.to_owned(), reason: None, message: None }
 }
 
-async fn metrics<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
+async fn metrics<N: Node>(State(shared): State<Arc<Shared<N>>>) -> Response {
+    // Only the leader has waiters. If its report is late, the gauge keeps its value.
+    if shared.node.view().longest_wait_ms.is_none_or(|longest_ms| longest_ms == 0) {
+        shared.metrics.possible_deadlocks.set(0);
+    } else if let Ok(report) = shared.node.queues(QueuesAsk::of_all(0), ASIDE_TIME_MAX).await {
+        shared.metrics.possible_deadlocks.set(report.cycles.try_into().unwrap_or(i64::MAX));
+    }
     ([(CONTENT_TYPE, OPENMETRICS)], shared.metrics.scrape().await).into_response()
 }

@@ -12,7 +12,7 @@ use lockstead_api::{
     OVERDUE_AFTER_MS_MAX, Refusal,
 };
 use lockstead_core::jobs::Job;
-use lockstead_core::{Caller, Table, Target, WallTime};
+use lockstead_core::{Caller, Readable, Table, Target, WallTime};
 use serde_json::json;
 
 use crate::http::access::Need;
@@ -101,15 +101,15 @@ async fn show<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 /// Lists jobs. They are copied first, so that the table is not locked during the searches and the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let query = JobsQuery::parse(request.uri().query().unwrap_or_default())?;
-    shared.read_table_with(query.options.consistency, &by, Target::Prefix(&query.page.prefix), |_| ()).await?;
+    let readable = shared.readable_under(query.options.consistency, &by, &query.page.prefix).await?;
     let limit = query.page.limit.min(PAGE_JOBS_MAX);
     let (copied, counts) = if let Some(state) = query.state {
-        let (jobs, counts) = in_state(&shared, &by, &query, state, limit + 1).await?;
+        let (jobs, counts) = in_state(&shared, (&by, &readable), &query, state, limit + 1).await?;
         (jobs, Some(counts))
     } else {
         let mut search = NameSearch::new(&query.options.contains);
         let copy = |table: &Table| -> Vec<_> {
-            let jobs = table.jobs().list(&query.page.prefix, &query.page.after);
+            let jobs = table.jobs().list(&query.page.prefix, &query.page.after).filter(|job| may_read(&readable, job));
             let wanted = jobs.filter(|job| search.matches(job.lock.name())).take(limit + 1);
             wanted.map(|job| CopiedJob::of(table, Arc::clone(job))).collect()
         };
@@ -133,7 +133,7 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
 /// with its prefix. The limit on job records bounds this work. It copies a few jobs at a time, to keep its memory small.
 async fn in_state<N: Locks>(
     shared: &Shared<N>,
-    by: &Caller,
+    (by, readable): (&Caller, &Readable),
     query: &JobsQuery,
     wanted: JobState,
     count_max: usize,
@@ -142,7 +142,11 @@ async fn in_state<N: Locks>(
     let (mut search, mut next_after) = (NameSearch::new(&query.options.contains), Some(String::new()));
     while let Some(after) = next_after.take() {
         let copy = |table: &Table| -> Vec<_> {
-            let some = table.jobs().list(&query.page.prefix, &after).take(STATES_PER_TURN);
+            let some = table
+                .jobs()
+                .list(&query.page.prefix, &after)
+                .filter(|job| may_read(readable, job))
+                .take(STATES_PER_TURN);
             some.map(|job| CopiedJob::of(table, Arc::clone(job))).collect()
         };
         let judge = |some: Vec<CopiedJob>| {
@@ -159,6 +163,10 @@ async fn in_state<N: Locks>(
         shared.searches.run(by, || shared.node.read_now(copy).map(judge)).await??;
     }
     Ok((found, counts))
+}
+
+fn may_read(readable: &Readable, job: &Job) -> bool {
+    readable.has(Target::Lock(job.lock.name()))
 }
 
 impl CopiedJob {

@@ -9,40 +9,27 @@ use axum::http::Method;
 use axum::routing::{get as get_route, post};
 use lockstead_api::{
     ACQUIRE_PATH, AcquireRequest, BREAK_PATH, BreakBody, BrokenHold, CANCEL_PATH, CHECK_PATH, CancelRequest,
-    CheckAnswer, CheckQuery, Consistency, ErrorBody, ErrorCode, GET_PATH, GetQuery, Granted, HeldLock, LIST_PATH,
-    LISTED_MAX, ListQuery, LockPage, LockState, NewerCode, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer,
-    ReleaseRequest, RenewAnswer, RenewBody, WAITING_PATH, WaitingAnswer, WaitingQuery,
+    CheckAnswer, CheckQuery, Consistency, ErrorBody, ErrorCode, GET_PATH, GetQuery, Granted, LockState, NewerCode,
+    RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody,
 };
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{
-    Acquire, Caller, Get, Hold, HolderView, LockKey, LockView, MayRead, Op, Record, Table, Target, Unshown,
-};
+use lockstead_core::{Acquire, Caller, Get, LockView, Op, Outcome, Table, Target};
 use serde_json::{Map, Value, json};
-use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout_at};
 
+use super::{insight, list};
 use crate::gate::AuditObject;
 use crate::http::access::Need;
 use crate::http::body::read;
-use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::Scheduled;
 use crate::http::service::OfHolders;
 use crate::http::state::{Shared, Wait};
 use crate::net::Sender;
-use crate::node::{Locks, Node, READ_TIME_MAX};
+use crate::node::{Locks, Node};
 use crate::outcome::RequestEcho;
-use crate::pager::PAGE_BYTES;
 
 pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
-/// A search skips this many bytes of names per page at most, because it keeps the table locked meanwhile.
-const SKIPPED_BYTES_MAX: usize = 1 << 20;
-/// The cost of looking at a name, whatever its length is.
-const SKIP_OVERHEAD_BYTES: usize = 32;
-/// A node asks the leader for this many summaries of the queues at a time. The leader sorts all queues for each, and
-/// decides nothing meanwhile.
-const SUMMARIES_MAX: usize = 4;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Take a lock: alone, shared, as a semaphore, several at once, or any one of a pool. It stays yours until you release it, or until its TTL runs out without a renewal.";
@@ -133,30 +120,7 @@ fn add_reads<N: Node>(routes: &mut Routes<N>) {
             }],
         }))
         .fails_with(&[ErrorCode::NotHeld, ErrorCode::InvalidName, ErrorCode::InvalidConsistency]);
-    let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
-    let text = json!({"type": "string"});
-    routes
-        .add(
-            Need::Key,
-            Method::GET,
-            LIST_PATH,
-            "List the locks that are held, in the order of their names.",
-            get_route(list::<N>),
-        )
-        .takes_parameter("query", "prefix", "Only locks whose names begin with this.", &text)
-        .takes_parameter("query", "after", "Only locks after this name: `next` of the page before.", &text)
-        .takes_parameter(
-            "query",
-            "limit",
-            "The maximum number of locks per page. A page may have fewer, and with `contains` none at all: go on until \
-             `next` is null.",
-            &limit,
-        )
-        .takes_list_options()
-        .responds::<LockPage>(&json!({
-            "locks": [{"name": "jobs/nightly", "holders": [holder], "holder_count": 1, "permits_taken": 1}], "next": null,
-        }))
-        .fails_with(&[ErrorCode::InvalidConsistency]);
+    list::add(routes, &holder);
     let about =
         "Check whether a fencing token is current. For systems that locks protect, where they can't compare them.";
     let fence = json!({"type": "integer", "minimum": 1, "maximum": FENCE_MAX.0});
@@ -166,21 +130,7 @@ fn add_reads<N: Node>(routes: &mut Routes<N>) {
         .needs_parameter("query", "fence", "The fencing token that the caller sent.", &fence)
         .responds::<CheckAnswer>(&json!({"current": true}))
         .fails_with(&[ErrorCode::InvalidName]);
-    let permits = Arc::new(Semaphore::new(SUMMARIES_MAX));
-    routes
-        .add(
-            Need::ReadCluster,
-            Method::GET,
-            WAITING_PATH,
-            "Show which locks are waited for, and for how long.",
-            get_route(move |shared, request| waiting::<N>(permits, shared, request)),
-        )
-        .takes_parameter("query", "limit", "The most locks shown.", &limit)
-        .responds::<WaitingAnswer>(&json!({
-            "waiting": 20, "locks_waited_for": 1, "longest_wait_ms": 240_000,
-            "locks": [{"name": "jobs/nightly", "waiting": 20, "longest_wait_ms": 240_000}],
-        }))
-        .fails_with(&[ErrorCode::Overloaded]);
+    insight::add(routes);
 }
 
 async fn acquire<N: Locks>(
@@ -242,10 +192,15 @@ async fn renew<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Cal
 
 async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let query = GetQuery::parse(request.uri().query().unwrap_or_default())?;
-    match query.consistency {
-        Consistency::Linearizable => shared.submit(by.0, query.lock(), Op::Get(Get { lock: query.lock() })).await,
-        Consistency::Stale => get_stale(&shared, &by, &query),
+    if query.consistency == Consistency::Stale {
+        return get_stale(&shared, &by, &query);
     }
+    let (lock, mut echo) = (query.lock(), RequestEcho::about(query.name.as_str()));
+    let reply = shared.decide(by.0.clone(), Op::Get(Get { lock: lock.clone() })).await?;
+    if let Outcome::Got(view) | Outcome::GotPart(view, _) = &reply.outcome {
+        echo.chain = Box::pin(insight::chain_of(&shared, &by, &lock, view)).await;
+    }
+    response::decided(echo, reply)
 }
 
 /// Breaks a hold. The audit line gives the reason whatever the outcome is, because a break may cost a holder its work.
@@ -262,51 +217,6 @@ async fn break_hold<N: Locks>(
     shared.submit(by.0, breaking.lock.clone(), Op::Break(breaking)).await
 }
 
-/// Lists locks. The page is copied first, so that the table is not locked during the encoding.
-async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
-    let (query, options) = ListQuery::parse_with_options(request.uri().query().unwrap_or_default())?;
-    shared.read_table_with(options.consistency, &by, Target::Prefix(&query.prefix), |_| ()).await?;
-    let make = || {
-        let (copied, next) = shared.node.read_now(|table| {
-            let may_read = table.keys().readable_by(&by, shared.node.cluster_time());
-            copy_page(table, &query, NameSearch::new(&options.contains), &may_read)
-        })?;
-        let locks = copied.iter().map(|(lock, (shown, unshown))| HeldLock::new(lock.name(), shown, *unshown));
-        let mut page = LockPage::new(locks.collect(), false);
-        page.next = next;
-        Ok(response::ok(&page))
-    };
-    shared.pager.page(&by, make).await
-}
-
-/// A lock with the holders that are shown of it.
-type Copied = (LockKey, (Vec<HolderView>, Unshown));
-
-/// The locks of one page, and the last name that was looked at if more follow. The page ends with the lock that fills
-/// [`PAGE_BYTES`], or once it has skipped [`SKIPPED_BYTES_MAX`] of names.
-fn copy_page(
-    table: &Table,
-    query: &ListQuery,
-    mut search: NameSearch,
-    may_read: MayRead<'_>,
-) -> (Vec<Copied>, Option<String>) {
-    let (mut page, mut bytes, mut skipped_bytes, mut last) = (Vec::new(), 0, 0, "");
-    for (lock, holders) in table.locks(&query.prefix, &query.after) {
-        if page.len() == query.limit || bytes >= PAGE_BYTES || skipped_bytes >= SKIPPED_BYTES_MAX {
-            return (page, Some(last.to_owned()));
-        }
-        last = lock.name();
-        if !search.matches(last) || holders.by_fence().next().is_some_and(Hold::is_latch) {
-            skipped_bytes += last.len() + SKIP_OVERHEAD_BYTES;
-            continue;
-        }
-        let shown = holders.show(table.time(), may_read);
-        bytes += holders.by_fence().take(shown.0.len()).map(Record::restated_bytes).sum::<u64>();
-        page.push((lock.clone(), shown));
-    }
-    (page, None)
-}
-
 async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let CheckQuery { lock, fence } = CheckQuery::parse(request.uri().query().unwrap_or_default())?;
     let is_held = |table: &Table| {
@@ -314,21 +224,6 @@ async fn check<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Cal
     };
     let current = shared.read_table(&by, Target::Lock(lock.name()), is_held).await?;
     Ok(response::ok(&CheckAnswer { current }))
-}
-
-async fn waiting<N: Locks>(
-    permits: Arc<Semaphore>,
-    State(shared): State<Arc<Shared<N>>>,
-    request: Request,
-) -> HttpResult {
-    let query = WaitingQuery::parse(request.uri().query().unwrap_or_default())?;
-    let deadline = Instant::now() + READ_TIME_MAX;
-    let Ok(_permit) = timeout_at(deadline, permits.acquire()).await else {
-        let message = "too many clients ask this node for the waiters: try another node, or try later";
-        return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
-    };
-    let waits = shared.node.waits(query.limit, deadline.saturating_duration_since(Instant::now())).await?;
-    Ok(response::ok(&WaitingAnswer::from(waits)))
 }
 
 fn get_stale<N: Locks>(shared: &Shared<N>, by: &Caller, query: &GetQuery) -> HttpResult {

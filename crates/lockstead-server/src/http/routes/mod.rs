@@ -6,9 +6,11 @@
 mod batch;
 mod cluster;
 mod health;
+mod insight;
 mod job_lists;
 mod jobs;
 mod keys;
+mod list;
 mod locks;
 mod members;
 mod terraform;

@@ -15,7 +15,7 @@ use lockstead_api::{
 };
 use lockstead_core::events::Watched;
 use lockstead_core::history::Search;
-use lockstead_core::{Caller, Target, WallTime};
+use lockstead_core::{Caller, Readable, Target, WallTime};
 use serde_json::json;
 
 use crate::http::access::Need;
@@ -62,7 +62,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
             "holds": [{
                 "name": "deploy/prod", "fence": 42, "owner": null, "key": null, "mode": "exclusive", "names": ["deploy/prod"], "permits": 1,
                 "limit": 1, "metadata": {"host": "ci-3"}, "acquired_at": "2026-11-29T03:00:01.007Z",
-                "ended_at": "2026-11-29T03:12:35.007Z", "held_ms": 754_000, "why": "released", "reason": null,
+                "ended_at": "2026-11-29T03:12:35.007Z", "held_ms": 754_000, "waited_ms": 0, "why": "released", "reason": null,
                 "broken_by": null, "period": null, "result": null, "exit_code": null,
             }],
             "has_more": false, "since": "2026-11-20T09:14:52.310Z", "next": null,
@@ -95,25 +95,32 @@ async fn history<N: Node>(
 ) -> HttpResult {
     let query = HistoryQuery::parse(request.uri().query().unwrap_or_default())?;
     let since = query.since.as_ref().map_or(Ok(WallTime(0)), |since| time_of_field("since", since))?;
-    let target = match &query.watched {
-        Watched::Name(name) => Target::Lock(name.as_str()),
-        Watched::Prefix(prefix) => Target::Prefix(prefix),
+    let readable = match (&query.watched, query.options.consistency) {
+        (Watched::Name(name), consistency) => {
+            shared.read_table_with(consistency, &by, Target::Lock(name.as_str()), |_| Readable::default()).await?
+        }
+        (Watched::Prefix(prefix), consistency) => shared.readable_under(consistency, &by, prefix).await?,
     };
-    shared.read_table_with(query.options.consistency, &by, target, |_| ()).await?;
     // A search that finds little reads the whole history.
     let make = {
         let (shared, by) = (Arc::clone(&shared), by.clone());
-        move || history_page(&shared, &by, &query, since)
+        move || history_page(&shared, (&by, &readable), &query, since)
     };
     shared.pager.page_on_thread(&by, make).await
 }
 
-fn history_page<N: Node>(shared: &Shared<N>, by: &Caller, query: &HistoryQuery, since: WallTime) -> HttpResult {
+fn history_page<N: Node>(
+    shared: &Shared<N>,
+    (by, readable): (&Caller, &Readable),
+    query: &HistoryQuery,
+    since: WallTime,
+) -> HttpResult {
     let view = shared.node.with_feed(|_, feed| feed.history_view())?;
     // One hold beyond the limit tells whether there are more.
     let search = Search { watched: &query.watched, since, before: query.after, count_max: query.limit + 1 };
     let mut names = NameSearch::new(&query.options.contains);
-    let (found, complete_since) = view.newest(search, |lock| names.matches(lock.name()));
+    let (found, complete_since) =
+        view.newest(search, |lock| readable.has(Target::Lock(lock.name())) && names.matches(lock.name()));
     let (may_read, mut holds, mut bytes, mut last) = (shared.readable_by(by), Vec::new(), 0, None);
     for (at, lock, past) in found.iter().take(query.limit) {
         if bytes >= HISTORY_BYTES_MAX {

@@ -1,0 +1,94 @@
+//! Who blocks whom, and which locks are contended.
+
+use std::collections::BTreeMap;
+
+use lockstead_core::insight::{Figures, Link, Top};
+use lockstead_core::{Fence, LockKey};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::locks::{rfc3339, shown};
+
+/// One link of a chain: a holder or an earlier waiter that is in a waiter's way. The next link is in its own way.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Blocker {
+    /// The lock that is waited for. Null if your key may not read it: the link then names nobody, and is the last.
+    pub name: Option<String>,
+    /// How long it has been waited for, in milliseconds.
+    pub waiting_ms: u64,
+    /// The blocker's fencing token. Null if the blocker is an earlier waiter.
+    #[schemars(with = "Option<u64>")]
+    pub fence: Option<Fence>,
+    /// How long the blocker has held the lock, in milliseconds. Null if it is an earlier waiter.
+    pub held_ms: Option<u64>,
+    /// The blocker's owner, if it named one.
+    pub owner: Option<String>,
+    /// Its labels `host`, `pid` and `program`.
+    pub metadata: BTreeMap<String, String>,
+    /// The link is part of a cycle that lasts. The last link of the cycle waits for the first.
+    pub possible_deadlock: bool,
+}
+
+impl From<Link> for Blocker {
+    fn from(Link { lock, waiting_ms, hold, owner, labels, is_in_cycle }: Link) -> Self {
+        let (fence, held_ms) = hold.unzip();
+        Self {
+            name: lock.map(|lock| lock.name().to_owned()),
+            waiting_ms,
+            fence,
+            held_ms,
+            owner: owner.map(|owner| owner.as_str().to_owned()),
+            metadata: shown(&labels),
+            possible_deadlock: is_in_cycle,
+        }
+    }
+}
+
+/// The locks and the prefixes with the most time waited, time held, refusals and expiries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TopAnswer {
+    /// The figures are of the holds and waits that have ended since then, or still last: RFC 3339, UTC. A new leader begins
+    /// again.
+    pub since: String,
+    /// There were too many names to count each, so figures may be too low. They are never too high.
+    pub approximate: bool,
+    /// The `limit` highest locks by each of the four figures, those with the most time waited first.
+    pub locks: Vec<TopRow>,
+    /// The same for the prefixes that end with `/` or `:`.
+    pub prefixes: Vec<TopRow>,
+}
+
+/// The figures of a lock or a prefix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct TopRow {
+    /// The lock or the prefix.
+    pub name: String,
+    /// The time that requests have waited, added up, in milliseconds. Standbys don't count.
+    pub waited_ms: u64,
+    /// The time that holders have held it, added up, in milliseconds.
+    pub held_ms: u64,
+    /// How many holds that is.
+    pub holds: u64,
+    /// Acquires that were refused because it was held.
+    pub refusals: u64,
+    /// Holds that expired.
+    pub expiries: u64,
+}
+
+impl From<Top> for TopAnswer {
+    fn from(Top { since, is_approximate, locks, prefixes }: Top) -> Self {
+        let row = |(lock, Figures { waited_ms, held_ms, refusals, expiries, holds }): (LockKey, Figures)| TopRow {
+            name: lock.name().to_owned(),
+            waited_ms,
+            held_ms,
+            holds,
+            refusals,
+            expiries,
+        };
+        let [locks, prefixes] = [locks, prefixes].map(|rows| rows.into_iter().map(row).collect());
+        Self { since: rfc3339(since), approximate: is_approximate, locks, prefixes }
+    }
+}

@@ -1,0 +1,174 @@
+//! The routes that say why programs wait: the queues with who blocks whom, and the most contended locks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::routing::get;
+use lockstead_api::{
+    Blocker, ErrorBody, ErrorCode, LISTED_MAX, NewerCode, Refusal, TOP_PATH, TopAnswer, TopQuery, WAITING_PATH,
+    WaitedForBody, WaitingQuery,
+};
+use lockstead_core::insight::{QueueReport, QueueSummary, QueuesAsk, TopAsk, WINDOW_MS_MAX, is_standby};
+use lockstead_core::{Caller, LockKey, LockView, WaitedFor};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::json;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout_at};
+
+use crate::http::access::Need;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
+use crate::http::state::{Shared, check_some_part};
+use crate::node::{Locks, Node, READ_TIME_MAX};
+
+/// A node asks the leader this many questions of each route at a time.
+const QUESTIONS_MAX: usize = 4;
+/// A `get` asks for the chain of a wait that has lasted this long, so that quick queues cost nothing.
+const CHAIN_AFTER_MS: u64 = 1_000;
+/// A `get` and a scrape go on without the leader's report after this time.
+pub(super) const ASIDE_TIME_MAX: Duration = Duration::from_millis(500);
+
+pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
+    let permits = Arc::new(Semaphore::new(QUESTIONS_MAX));
+    let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
+    let about = "Show which locks are waited for, for how long, and who blocks whom.";
+    let handler = get(move |shared, by, request| waiting::<N>(permits, shared, by, request));
+    routes
+        .add(Need::KeyOrNode, Method::GET, WAITING_PATH, about, handler)
+        .takes_parameter("query", "limit", "The most locks shown.", &limit)
+        .responds::<Queues>(&json!({
+            "waiting": 20, "standbys": 0, "locks_waited_for": 1, "longest_wait_ms": 240_000, "possible_deadlocks": 0,
+            "locks": [{
+                "name": "jobs/nightly", "waiting": 20, "standbys": 0, "longest_wait_ms": 240_000,
+                "chain": [{
+                    "name": "jobs/nightly", "waiting_ms": 240_000, "fence": 42, "held_ms": 251_000, "owner": null,
+                    "metadata": {"host": "web-3", "pid": "311"}, "possible_deadlock": false,
+                }],
+            }],
+        }))
+        .fails_with(&[ErrorCode::Overloaded]);
+    let permits = Arc::new(Semaphore::new(QUESTIONS_MAX));
+    let window_ms = json!({"type": "integer", "minimum": 1, "maximum": WINDOW_MS_MAX, "default": 900_000});
+    let limit = json!({"type": "integer", "minimum": 1, "maximum": 100, "default": 10});
+    let row =
+        |name| json!({"name": name, "waited_ms": 93_400, "held_ms": 8_100, "holds": 75, "refusals": 3, "expiries": 0});
+    let about = "Show the locks and the prefixes with the most time waited, time held, refusals and expiries.";
+    routes
+        .add(Need::Key, Method::GET, TOP_PATH, about, get(move |shared, by, request| top::<N>(permits, shared, by, request)))
+        .takes_parameter("query", "prefix", "Only names that begin with this.", &json!({"type": "string"}))
+        .takes_parameter("query", "window_ms", "How far to look back. Up to a minute more is counted.", &window_ms)
+        .takes_parameter("query", "limit", "How many names are shown for each figure.", &limit)
+        .responds::<TopAnswer>(&json!({
+            "since": "2026-11-29T03:00:01.007Z", "approximate": false, "locks": [row("orders/17")], "prefixes": [row("orders/")],
+        }))
+        .also_fails_with(&[NewerCode::NeedsUpgrade])
+        .fails_with(&[ErrorCode::Overloaded]);
+}
+
+/// What is waited for, as far as your key may read it.
+// `WaitingAnswer` is a released type and can't gain fields.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "WaitingAnswer")]
+struct Queues {
+    /// How many requests wait.
+    waiting: u64,
+    /// How many of them are standbys.
+    standbys: u64,
+    /// For how many locks.
+    locks_waited_for: u64,
+    /// How long the first of them that is no standby has waited, in milliseconds; 0 without any.
+    longest_wait_ms: u64,
+    /// How many cycles of waits have lasted.
+    possible_deadlocks: u64,
+    /// The locks: possible deadlocks first, those with only standbys last, and else the longest wait first. If there are
+    /// more than `limit`, half of these have the longest waits, and the others the longest queues.
+    locks: Vec<Queue>,
+}
+
+/// A lock that is waited for.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct Queue {
+    #[serde(flatten)]
+    waited_for: WaitedForBody,
+    /// How many of its waiters are standbys.
+    standbys: u64,
+    /// Who blocks its first waiter that is no standby, and who blocks that one in turn: at most 32 links. Far down a long
+    /// list it is empty.
+    chain: Vec<Blocker>,
+}
+
+impl From<QueueReport> for Queues {
+    fn from(QueueReport { requests, standbys, locks, longest_wait_ms, cycles, shown }: QueueReport) -> Self {
+        let queue =
+            |QueueSummary { waited_for: WaitedFor { lock, waiting, longest_wait_ms }, standbys, chain }| Queue {
+                waited_for: WaitedForBody { name: lock.name().to_owned(), waiting, longest_wait_ms },
+                standbys,
+                chain: chain.into_iter().map(Blocker::from).collect(),
+            };
+        let (locks_waited_for, locks) = (locks, shown.into_iter().map(queue).collect());
+        Self { waiting: requests, standbys, locks_waited_for, longest_wait_ms, possible_deadlocks: cycles, locks }
+    }
+}
+
+async fn waiting<N: Locks>(
+    permits: Arc<Semaphore>,
+    State(shared): State<Arc<Shared<N>>>,
+    Extension(by): Extension<Caller>,
+    request: Request,
+) -> HttpResult {
+    let query = WaitingQuery::parse(request.uri().query().unwrap_or_default())?;
+    let ask = QueuesAsk { readable: shared.gate.readable(&by)?, lock: None, shown_max: query.limit };
+    let (_permit, time_left) = take_turn(&permits).await?;
+    Ok(response::ok(&Queues::from(shared.node.queues(ask, time_left).await?)))
+}
+
+async fn top<N: Locks>(
+    permits: Arc<Semaphore>,
+    State(shared): State<Arc<Shared<N>>>,
+    Extension(by): Extension<Caller>,
+    request: Request,
+) -> HttpResult {
+    let TopQuery { prefix, window_ms, limit, .. } = TopQuery::parse(request.uri().query().unwrap_or_default())?;
+    let readable = shared.gate.readable(&by)?;
+    check_some_part(&readable, &prefix)?;
+    let (_permit, time_left) = take_turn(&permits).await?;
+    let top = shared.node.top(TopAsk { readable, prefix, window_ms, count: limit }, time_left).await?;
+    let too_old = || Refusal::new(NewerCode::NeedsUpgrade, "the leader is too old to keep these figures: upgrade it");
+    Ok(response::ok(&TopAnswer::from(top.ok_or_else(too_old)?)))
+}
+
+/// Waits for a permit, and returns it with the time that is left for the read.
+async fn take_turn(permits: &Semaphore) -> Result<(SemaphorePermit<'_>, Duration), ErrorBody> {
+    let deadline = Instant::now() + READ_TIME_MAX;
+    let Ok(Ok(permit)) = timeout_at(deadline, permits.acquire()).await else {
+        let message = "too many clients ask this node about the waiters: try another node, or try later";
+        return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000));
+    };
+    Ok((permit, deadline.saturating_duration_since(Instant::now())))
+}
+
+/// The chain for a `get`. It is empty unless it says more than the holders do, and if the leader is slow to tell it.
+pub(super) async fn chain_of<N: Locks>(
+    shared: &Shared<N>,
+    by: &Caller,
+    lock: &LockKey,
+    view: &LockView,
+) -> Vec<Blocker> {
+    let has_lasted = view.waiters.iter().any(|it| it.waiting_ms >= CHAIN_AFTER_MS && !is_standby(&it.metadata));
+    let Some(readable) = has_lasted.then(|| shared.gate.readable(by).ok()).flatten() else { return Vec::new() };
+    let ask = QueuesAsk { readable, lock: Some(lock.clone()), shown_max: 1 };
+    let report = shared.node.queues(ask, ASIDE_TIME_MAX).await.unwrap_or_default();
+    let chain = report.shown.into_iter().next().map(|queue| queue.chain).unwrap_or_default();
+    let Some(first) = chain.first() else { return Vec::new() };
+    let is_wanted = match first.hold.filter(|_| first.lock.as_ref() == Some(lock)) {
+        // The report may be a second older than the holders.
+        Some((fence, _)) => view.holders.iter().any(|it| it.fence == fence) && (chain.len() > 1 || first.is_in_cycle),
+        None => true,
+    };
+    chain.into_iter().filter(|_| is_wanted).map(Blocker::from).collect()
+}

@@ -1,0 +1,111 @@
+//! The route that lists the locks that are held.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{Request, State};
+use axum::http::Method;
+use axum::routing::get;
+use lockstead_api::{ErrorCode, HeldLock, LIST_PATH, LISTED_MAX, ListOptions, ListQuery, LockPage};
+use lockstead_core::events::Watched;
+use lockstead_core::shown::SHOWN_MAX;
+use lockstead_core::{Caller, Hold, HolderView, Holders, LockKey, MayRead, Record, Table, Unshown};
+use serde_json::{Value, json};
+
+use crate::http::access::Need;
+use crate::http::name_search::NameSearch;
+use crate::http::response::{self, HttpResult};
+use crate::http::router::Routes;
+use crate::http::state::Shared;
+use crate::node::{Locks, Node};
+use crate::pager::PAGE_BYTES;
+
+/// A search skips this many bytes of names and labels per page at most, because it keeps the table locked meanwhile.
+const SKIPPED_BYTES_MAX: usize = 1 << 20;
+/// The cost of looking at a name or at a holder's labels, whatever their length is.
+const SKIP_OVERHEAD_BYTES: usize = 32;
+/// The most bytes of labels that are searched on one lock. A lock with more is listed as if they matched.
+const LABEL_BYTES_MAX: usize = 8 << 20;
+
+pub(super) fn add<N: Node>(routes: &mut Routes<N>, holder: &Value) {
+    let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
+    let text = json!({"type": "string"});
+    let labels = json!({"type": "array", "items": text, "maxItems": 8});
+    routes
+        .add(Need::Key, Method::GET, LIST_PATH, "List the locks that are held, in the order of their names.", get(list::<N>))
+        .takes_parameter("query", "prefix", "Only locks whose names begin with this.", &text)
+        .takes_parameter("query", "after", "Only locks after this name: `next` of the page before.", &text)
+        .takes_parameter(
+            "query",
+            "limit",
+            "The maximum number of locks per page. A page may have fewer, and with `contains` or `label` none at all: go \
+             on until `next` is null.",
+            &limit,
+        )
+        .takes_parameter("query", "label", "Only holders with this label, as `KEY=VALUE`. Repeat it for more.", &labels)
+        .takes_list_options()
+        .responds::<LockPage>(&json!({
+            "locks": [{"name": "jobs/nightly", "holders": [holder], "holder_count": 1, "permits_taken": 1}], "next": null,
+        }))
+        .fails_with(&[ErrorCode::InvalidConsistency]);
+}
+
+/// Lists locks. The page is copied first, so that the table is not locked during the encoding.
+async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
+    let (query, options) = ListQuery::parse_with_options(request.uri().query().unwrap_or_default())?;
+    let parts = shared.readable_under(options.consistency, &by, &query.prefix).await?.parts_of(&query.prefix);
+    let make = || {
+        let (copied, next) = shared.node.read_now(|table| {
+            let may_read = table.keys().readable_by(&by, shared.node.cluster_time());
+            copy_page(table, &parts, (&query, &options), &may_read)
+        })?;
+        let locks = copied.iter().map(|(lock, (shown, unshown))| HeldLock::new(lock.name(), shown, *unshown));
+        let mut page = LockPage::new(locks.collect(), false);
+        page.next = next;
+        Ok(response::ok(&page))
+    };
+    shared.pager.page(&by, make).await
+}
+
+/// A lock with the holders that are shown of it.
+type Copied = (LockKey, (Vec<HolderView>, Unshown));
+
+/// The locks of one page, and the last name that was looked at if more follow. The page ends with the lock that fills
+/// [`PAGE_BYTES`], or once it has skipped [`SKIPPED_BYTES_MAX`]. It looks only at `parts`, so that name gives nothing away.
+fn copy_page(
+    table: &Table,
+    parts: &[Watched],
+    (query, options): (&ListQuery, &ListOptions),
+    may_read: MayRead<'_>,
+) -> (Vec<Copied>, Option<String>) {
+    let (mut page, mut bytes, mut skipped_bytes, mut last) = (Vec::new(), 0, 0, "");
+    let mut search = NameSearch::new(&options.contains);
+    for (lock, holders) in parts.iter().flat_map(|part| part.locks(table, &query.after)) {
+        if page.len() == query.limit || bytes >= PAGE_BYTES || skipped_bytes >= SKIPPED_BYTES_MAX {
+            return (page, Some(last.to_owned()));
+        }
+        last = lock.name();
+        let is_wanted = search.matches(last) && !holders.by_fence().next().is_some_and(Hold::is_latch);
+        let matching = if is_wanted { with_labels(holders, &options.labels, &mut skipped_bytes) } else { Vec::new() };
+        if matching.is_empty() {
+            skipped_bytes += last.len() + SKIP_OVERHEAD_BYTES;
+            continue;
+        }
+        let shown = holders.show_of(matching.iter().copied(), table.time(), may_read);
+        bytes += matching.into_iter().take(shown.0.len()).map(Record::restated_bytes).sum::<u64>();
+        page.push((lock.clone(), shown));
+    }
+    (page, None)
+}
+
+/// The oldest holders that have all these labels. The cost of the search is added to `skipped_bytes`.
+fn with_labels<'a>(holders: &'a Holders, labels: &[(String, String)], skipped_bytes: &mut usize) -> Vec<&'a Hold> {
+    let bytes_max = *skipped_bytes + LABEL_BYTES_MAX;
+    let matches = |hold: &&Hold| {
+        labels.iter().all(|(key, value)| {
+            *skipped_bytes += hold.metadata.len_bytes().unwrap_or(0) + SKIP_OVERHEAD_BYTES;
+            *skipped_bytes > bytes_max || hold.metadata.get(key) == Some(value)
+        })
+    };
+    holders.by_fence().filter(matches).take(SHOWN_MAX).collect()
+}
