@@ -64,7 +64,7 @@ mod view;
 
 use std::collections::BTreeMap;
 
-use crate::insight::{Chains, Counted, QueuesAsk, Survey, Wait};
+use crate::insight::{Chains, Counted, QueuesAsk, Survey, Wait, is_standby};
 use crate::jobs::JOBS_MAX_DEFAULT;
 use crate::keys::{Target, Verb};
 use crate::name::LockKey;
@@ -372,6 +372,7 @@ impl Arbiter {
             waiting_ms: position.waiting_ms(now),
             uncounted_ms: requests.first().map_or(0, |first| now.ms_since(first.arrived)),
             requests: requests.len() as u64,
+            is_standby: is_standby(&acquire.metadata),
         };
         Survey::new(self.queues.all().map(copy).collect(), table, wall)
     }

@@ -87,7 +87,7 @@ impl<'a> Graph<'a> {
             number
         };
         let mut clients = vec![None; survey.waits.len()];
-        for (at, Wait { acquire, key, .. }) in survey.waits.iter().enumerate().filter(|(_, wait)| !wait.is_standby()) {
+        for (at, Wait { acquire, key, .. }) in survey.waits.iter().enumerate().filter(|(_, wait)| !wait.is_standby) {
             clients[at] = Party::client(&acquire.metadata, acquire.owner.as_ref(), key.as_ref()).map(|it| join(it, at));
             for job in Party::jobs(&acquire.metadata) {
                 join(job, at);
@@ -121,7 +121,7 @@ impl<'a> Graph<'a> {
     fn has_lasted(&self, at: usize) -> bool {
         let is_among_several = self.clients[at].is_some_and(|client| self.parties[client].len() > 1);
         let wait = &self.survey.waits[at];
-        !wait.is_standby() && wait.waiting_ms >= if is_among_several { LASTING_AMONG_SEVERAL_MS } else { LASTING_MS }
+        !wait.is_standby && wait.waiting_ms >= if is_among_several { LASTING_AMONG_SEVERAL_MS } else { LASTING_MS }
     }
 
     /// The wait that `choose` gives for a party of this hold, if it began after the grant.
@@ -134,7 +134,7 @@ impl<'a> Graph<'a> {
     fn step(&self, at: usize, blocked_in: impl Fn(&Queue) -> Option<(Blocker, Option<usize>)>) -> Option<Step> {
         let terms = self.survey.waits[at].acquire.terms();
         let mut steps = terms.locks().map(|lock| {
-            let queue = self.survey.places[lock];
+            let queue = self.survey.queue_of[lock];
             blocked_in(&self.survey.queues[queue]).map(|(by, next)| Step { queue, by, next })
         });
         if terms.is_pool { steps.next()?.filter(|_| steps.all(|step| step.is_some())) } else { steps.flatten().next() }
@@ -168,7 +168,7 @@ impl<'a> Graph<'a> {
             let load = queue.load.with(self.survey.waits[at].acquire.terms().share);
             if load.fits() {
                 let earlier = self.earlier_in_the_way(queue, at, load, |_| true)?;
-                let next = Some(earlier).filter(|it| !self.survey.waits[*it].is_standby());
+                let next = Some(earlier).filter(|it| !self.survey.waits[*it].is_standby);
                 return Some((Blocker::EarlierWait(earlier), next));
             }
             let oldest = queue.holds.clone().next()?;

@@ -177,7 +177,7 @@ impl Recent {
     pub fn top(&self, TopAsk { readable, prefix, count, .. }: &TopAsk) -> Top {
         let mut lasting = Tallies::default();
         self.holds.iter().for_each(|hold| lasting.add(hold));
-        for wait in self.survey.waits.iter().filter(|wait| !wait.is_standby()) {
+        for wait in self.survey.waits.iter().filter(|wait| !wait.is_standby) {
             lasting.add(&Counted::of_wait(&wait.acquire, wait.uncounted_ms));
         }
         let all = || self.minutes.iter().map(|minute| &**minute).chain([&lasting]);

@@ -103,7 +103,7 @@ impl Chains {
         let may_read = |lock: &LockKey| readable.has(Target::Lock(lock.name()));
         let (survey, mut report) = (&self.survey, QueueReport::default());
         let queues = match lock {
-            Some(lock) => survey.places.get(lock).map_or(&[][..], |at| std::slice::from_ref(&survey.queues[*at])),
+            Some(lock) => survey.queue_of.get(lock).map_or(&[][..], |at| std::slice::from_ref(&survey.queues[*at])),
             None => &survey.queues,
         };
         let mut rows: Vec<_> = queues.iter().filter(|it| may_read(&it.lock)).filter_map(|it| self.row(it)).collect();
@@ -111,7 +111,7 @@ impl Chains {
             let mut cycles = BTreeSet::new();
             for (at, wait) in survey.waits.iter().enumerate().filter(|(_, it)| it.counted_locks().any(may_read)) {
                 report.requests += wait.requests;
-                if wait.is_standby() {
+                if wait.is_standby {
                     report.standbys += wait.requests;
                 } else {
                     report.longest_wait_ms = report.longest_wait_ms.max(wait.waiting_ms);
@@ -142,8 +142,8 @@ impl Chains {
         let all = &self.survey.waits;
         let is_counted = |at: &usize| !all[*at].acquire.terms().is_pool || all[*at].acquire.lock == *lock;
         let counted = || waits.iter().copied().filter(is_counted);
-        let (waiting, standbys) = (counted().count(), counted().filter(|at| all[*at].is_standby()).count());
-        let oldest = counted().find(|at| !all[*at].is_standby()).or_else(|| counted().next())?;
+        let (waiting, standbys) = (counted().count(), counted().filter(|at| all[*at].is_standby).count());
+        let oldest = counted().find(|at| !all[*at].is_standby).or_else(|| counted().next())?;
         let (rank, first) = match counted().find(|at| self.cycles[*at].is_some()) {
             Some(first) => (Rank::InCycle, first),
             None => (if standbys < waiting { Rank::Waiting } else { Rank::OnlyStandbys }, oldest),

@@ -2,7 +2,6 @@
 
 use hashbrown::HashMap;
 
-use super::party::is_standby;
 use crate::name::{KeyName, LockKey};
 use crate::record::Hold;
 use crate::request::Acquire;
@@ -21,7 +20,7 @@ pub struct Survey {
     pub(super) waits: Vec<Wait>,
     pub(super) queues: Vec<Queue>,
     /// For each lock its place in `queues`.
-    pub(super) places: HashMap<LockKey, usize>,
+    pub(super) queue_of: HashMap<LockKey, usize>,
     pub(super) holds: Vec<Hold>,
     pub(super) now: WallTime,
 }
@@ -36,6 +35,7 @@ pub(crate) struct Wait {
     /// The time that its present requests have waited.
     pub(crate) uncounted_ms: u64,
     pub(crate) requests: u64,
+    pub(crate) is_standby: bool,
 }
 
 /// A lock that is waited for.
@@ -52,10 +52,10 @@ pub(super) struct Queue {
 
 impl Survey {
     pub(crate) fn new(waits: Vec<Wait>, table: &Table, now: WallTime) -> Self {
-        let (mut queues, mut places, mut holds) = (Vec::new(), HashMap::new(), Vec::new());
+        let (mut queues, mut queue_of, mut holds) = (Vec::new(), HashMap::new(), Vec::new());
         for (at, wait) in waits.iter().enumerate() {
             for lock in wait.acquire.terms().locks() {
-                let place = *places.entry(lock.clone()).or_insert_with(|| {
+                let place = *queue_of.entry(lock.clone()).or_insert_with(|| {
                     let (holders, first) = (table.holders(lock), holds.len());
                     let most = if first < HOLDS_MAX { SHOWN_MAX } else { 1 };
                     holds.extend(holders.into_iter().flat_map(Holders::by_fence).take(most).cloned());
@@ -66,13 +66,13 @@ impl Survey {
                 queues[place].waits.push(at);
             }
         }
-        Self { waits, queues, places, holds, now }
+        Self { waits, queues, queue_of, holds, now }
     }
 
-    /// How many waiters it has.
+    /// How many waiters it has, each counted once per lock.
     #[must_use]
-    pub fn waiters(&self) -> usize {
-        self.waits.len()
+    pub fn places(&self) -> usize {
+        self.queues.iter().map(|queue| queue.waits.len()).sum()
     }
 
     pub(super) fn held_ms(&self, hold: usize) -> u64 {
@@ -81,10 +81,6 @@ impl Survey {
 }
 
 impl Wait {
-    pub(super) fn is_standby(&self) -> bool {
-        is_standby(&self.acquire.metadata)
-    }
-
     /// The locks for which it counts as a waiter: of a pool, only the first.
     pub(super) fn counted_locks(&self) -> impl Iterator<Item = &LockKey> {
         self.acquire.terms().granted_under(&self.acquire.lock).locks()

@@ -15,8 +15,8 @@ use super::queue::Note;
 
 /// A question about one lock is answered from a survey of at most this age.
 const LOCK_AGE_MAX: Duration = Duration::from_secs(1);
-/// The pause after a survey, for each of its waiters. That is about twenty times their cost.
-const PAUSE_PER_WAITER: Duration = Duration::from_micros(25);
+/// The pause after a survey, for each of its waiters and each of their locks. That is about twenty times their cost.
+const PAUSE_PER_PLACE: Duration = Duration::from_micros(25);
 /// The pause after the figures were added up, as a multiple of the time that this took.
 const TOP_PAUSE_FACTOR: u32 = 9;
 const TOP_PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ impl LocalLeader {
                 let (asked, (to, survey)) = (Instant::now(), oneshot::channel());
                 queue.tell(Note::Survey(to));
                 let survey = survey.await.ok()?;
-                let pause = PAUSE_PER_WAITER * u32::try_from(survey.waiters()).unwrap_or(u32::MAX);
+                let pause = PAUSE_PER_PLACE * u32::try_from(survey.places()).unwrap_or(u32::MAX);
                 let chains = Arc::new(self.node.host.unblock(|| Chains::new(survey)).await.ok()?);
                 // A later leader would have other waiters.
                 self.confirm(queue.term).await?;
