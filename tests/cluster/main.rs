@@ -26,6 +26,7 @@ mod herd;
 mod histories;
 mod hold_offs;
 mod identity;
+mod insight;
 mod job_room;
 mod job_settings;
 mod jobs;

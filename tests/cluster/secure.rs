@@ -30,16 +30,18 @@ const NAMES: [&str; 5] = ["other/*", "jobs", LOCK, "jobs/*", "*"];
 fn need_of(route: &str) -> Option<(&str, &str)> {
     match route {
         "GET /livez" | "GET /readyz" => None,
-        "GET /v1/locks/get" | "GET /v1/locks/check" | "GET /v1/locks/history" | "GET /v1/jobs/get" => {
-            Some(("read", LOCK))
+        "GET /v1/locks/get"
+        | "GET /v1/locks/check"
+        | "GET /v1/locks/history"
+        | "GET /v1/jobs/get"
+        | "GET /v1/locks/list"
+        | "GET /v1/locks/top"
+        | "GET /v1/jobs" => Some(("read", LOCK)),
+        "GET /v1/locks/watch" => Some(("read", "jobs/*")),
+        "GET /v1/whoami" | "GET /v1/locks/waiting" | "POST /v1/locks/batch" => Some((VERBS[0], NAMES[0])),
+        "GET /metrics" | "GET /v1/admin/cluster" | "GET /v1/admin/upgrade" | "GET /v1/admin/backup" => {
+            Some(("read", "*"))
         }
-        "GET /v1/locks/list" | "GET /v1/locks/watch" | "GET /v1/jobs" => Some(("read", "jobs/*")),
-        "GET /v1/whoami" | "POST /v1/locks/batch" => Some((VERBS[0], NAMES[0])),
-        "GET /metrics"
-        | "GET /v1/locks/waiting"
-        | "GET /v1/admin/cluster"
-        | "GET /v1/admin/upgrade"
-        | "GET /v1/admin/backup" => Some(("read", "*")),
         "POST /v1/locks/acquire"
         | "POST /v1/locks/renew"
         | "POST /v1/locks/release"
@@ -104,7 +106,7 @@ fn requests(door: &Door) -> Vec<(String, String, Option<Vec<u8>>)> {
             let query = match path.as_str() {
                 "/v1/locks/get" | "/v1/locks/history" | "/v1/jobs/get" => format!("?name={LOCK}"),
                 "/v1/locks/check" => format!("?name={LOCK}&fence=1"),
-                "/v1/locks/list" | "/v1/locks/watch" | "/v1/jobs" => "?prefix=jobs/".to_owned(),
+                "/v1/locks/list" | "/v1/locks/top" | "/v1/locks/watch" | "/v1/jobs" => "?prefix=jobs/".to_owned(),
                 _ => String::new(),
             };
             // Nothing may wait, for the lock or for a node that isn't there.

@@ -1,8 +1,8 @@
 //! The bytes of a batch are what another version of this program finds in its log.
 
-use lockstead_core::jobs::{Failure, Job, JobExtra, JobNotes, Jobs, Pause, Run, Schedule, Span};
+use lockstead_core::jobs::{Failure, Job, JobExtra, JobNotes, Jobs, Pause, Run, RunResult, Schedule, Span};
 use lockstead_core::name::{CronExpression, ZoneName};
-use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError};
+use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError, DropExtra};
 use lockstead_core::{
     Batch, BatchEncoder, BreakReason, Cooldown, DropReason, Extent, Fence, Hold, Key, KeyHash, KeyName, KeySecret,
     LeaseTime, Level, Live, LockKey, LockName, Metadata, Mode, NamespaceName, OwnerName, Record, RequestId, Scope,
@@ -189,6 +189,21 @@ fn a_renewal_lies_in_these_bytes() {
     let batch = Batch { term: 3, time: LeaseTime(0x0102), records };
     assert_eq!(batch.encode(), unhex(&format!("04 {} 0c fb2c01 fb3075 fc70110100", &HEADER[2..])));
     assert_eq!(Batch::decode(&batch.encode()), Ok(batch));
+}
+
+#[test]
+fn a_wait_and_a_result_lie_in_these_bytes() {
+    let extras = vec![DropExtra::Result(RunResult::FailedAs(Failure::Exit(3)))];
+    let drop = Record::ExtendedDrop { lock: lock(), fence: Fence(1), reason: DropReason::Released, extras };
+    let waited = HOLD.replace("00 01 fb3075", "00 03 01 00 01 00 fb2c01 fb3075");
+    for (record, bytes) in [
+        (Record::Hold(Hold { waited_ms: 300, ..hold() }), format!("00 {waited}")),
+        (drop, "0d 056e7300c3a9 01 00 01 00 02 00 03".to_owned()),
+    ] {
+        let batch = Batch { term: 3, time: LeaseTime(0x0102), records: vec![record] };
+        assert_eq!(batch.encode(), unhex(&format!("04 {} {bytes}", &HEADER[2..])));
+        assert_eq!(Batch::decode(&batch.encode()), Ok(batch));
+    }
 }
 
 #[test]

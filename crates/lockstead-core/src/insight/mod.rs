@@ -20,3 +20,6 @@ pub use self::queues::{Link, QueueReport, QueueSummary, QueuesAsk};
 pub use self::survey::Survey;
 pub(crate) use self::survey::Wait;
 pub use self::tally::Figures;
+
+#[cfg(test)]
+mod tests;

@@ -114,7 +114,7 @@ pub(crate) fn first_table() -> Table {
 }
 
 fn restated_bytes(hold: &Hold) -> u64 {
-    let mut encoder = BatchEncoder::new(0, LeaseTime(0));
+    let mut encoder = BatchEncoder::at_level(lockstead_core::Level::NEWEST, 0, LeaseTime(0));
     let header_bytes = encoder.len_bytes();
     encoder.push(&Record::Restate(Live::Hold(hold.clone())));
     (encoder.len_bytes() - header_bytes) as u64

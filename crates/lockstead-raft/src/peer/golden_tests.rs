@@ -6,12 +6,13 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use lockstead_api::{AddressKind, MemberAnswer, MemberChange, MemberRefusal, MemberRequest, MembershipId, ToGo};
+use lockstead_core::insight::{Figures, Link, QueueReport, QueueSummary, QueuesAsk, Top, TopAsk};
 use lockstead_core::swap::{Change, Found, Standing, Step, Swap};
 use lockstead_core::{
     Acquire, Break, BreakReason, Broken, Caller, Cancel, ClusterId, Cooldown, Extent, Fence, Get, GiveBack, Grant,
     HeldBy, HolderView, Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName,
-    LockView, Metadata, Mode, Op, Outcome, OwnerName, Proof, Release, Renew, Renewal, RequestId, Share, TermsView,
-    Token, Ttl, Unshown, Via, WaitedFor, WaiterView, Waits, WallTime,
+    LockView, Metadata, Mode, Op, Outcome, OwnerName, Proof, Readable, Release, Renew, Renewal, RequestId, Share,
+    TermsView, Token, Ttl, Unshown, Via, WaitedFor, WaiterView, Waits, WallTime,
 };
 use openraft::EntryPayload;
 use openraft::raft::{
@@ -250,6 +251,12 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Dial(2), "0e 02");
     check_call(PeerCall::Promote(2), "0f 02");
     check_call(PeerCall::Standing, "10");
+    check_call(
+        PeerCall::Queues(QueuesAsk { lock: Some(lock()), ..QueuesAsk::of_all(9) }),
+        &format!("12 00 01 {LOCK} 09"),
+    );
+    let ask = TopAsk { readable: Readable::default(), prefix: no(), window_ms: 5, count: 6 };
+    check_call(PeerCall::Top(ask), &format!("13 00 {TEXT} 05 06"));
     let gets = vec![Op::Get(Get { lock: lock() }); 2];
     check_call(PeerCall::decide_all(Caller::Trusted, gets), &format!("11 00 02 03 {LOCK} 00 03 {LOCK} 00"));
 }
@@ -406,8 +413,19 @@ fn answers_lie_in_these_bytes() {
     check(PeerAnswer::Founding, "09");
     check(PeerAnswer::ReadPoint { index: 258 }, "0a fb0201");
     let waited_for = WaitedFor { lock: lock(), waiting: 2, longest_wait_ms: 7 };
-    let waits = Waits { requests: 5, locks: 4, longest_wait_ms: 8, shown: vec![waited_for] };
+    let waits = Waits { requests: 5, locks: 4, longest_wait_ms: 8, shown: vec![waited_for.clone()] };
     check(PeerAnswer::Waits(waits), &format!("0b 05 04 08 01 {LOCK} 02 07"));
+    let link =
+        Link { lock: Some(lock()), waiting_ms: 3, hold: Some((Fence(4), 5)), is_in_cycle: true, ..Link::default() };
+    let shown = vec![QueueSummary { waited_for, standbys: 6, chain: vec![link] }];
+    let report = QueueReport { requests: 1, standbys: 2, locks: 3, longest_wait_ms: 4, cycles: 5, shown };
+    check(
+        PeerAnswer::Queues(report),
+        &format!("14 01 02 03 04 05 01 {LOCK} 02 07 06 01 01 {LOCK} 03 01 04 05 00 00 01"),
+    );
+    let locks = vec![(lock(), Figures { waited_ms: 1, held_ms: 2, refusals: 3, expiries: 4, holds: 5 })];
+    let top = Top { since: WallTime(9), is_approximate: true, locks, prefixes: Vec::new() };
+    check(PeerAnswer::Top(top), &format!("15 09 01 01 {LOCK} 01 02 03 04 05 00"));
     check(PeerAnswer::AtLevel, "0c");
     let vitals =
         super::Vitals { wall: WallTime(5), median: Some(WallTime(6)), sync_us: Some(7), missed: Some([3].into()) };

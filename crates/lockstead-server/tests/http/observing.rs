@@ -104,12 +104,13 @@ fn member(id: NodeId, role: MemberRole, reachable: Option<bool>, lag: Option<u64
 
 /// The values of the gauges that are asked of the node at each scrape.
 async fn gauges(server: &Server) -> Vec<String> {
-    const COUNTED_ELSEWHERE: [&str; 12] = [
+    const COUNTED_ELSEWHERE: [&str; 13] = [
         "lockstead_build_info",
         "lockstead_peer_info",
         "lockstead_http_",
         "lockstead_redis_",
         "lockstead_watchers",
+        "lockstead_possible_deadlocks",
         "lockstead_queue_delay_",
         "lockstead_renewal_load_",
         "lockstead_waiting_room_",

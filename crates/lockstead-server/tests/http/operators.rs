@@ -110,7 +110,10 @@ async fn waits_are_shown_by_the_leader_or_not_at_all() {
     let known = Waits { requests: 4, locks: 2, longest_wait_ms: 70, shown: shown.into() };
     server.node.known.lock().unwrap().waits = Ok(known);
     let waits = server.get("/v1/locks/waiting?limit=1").await;
-    let expected = r#"{"waiting":4,"locks_waited_for":2,"longest_wait_ms":70,"locks":[{"name":"a","waiting":2,"longest_wait_ms":70}]}"#;
+    let expected = concat!(
+        r#"{"waiting":4,"standbys":0,"locks_waited_for":2,"longest_wait_ms":70,"possible_deadlocks":0,"#,
+        r#""locks":[{"name":"a","waiting":2,"longest_wait_ms":70,"standbys":0,"chain":[]}]}"#,
+    );
     assert_eq!((waits.status, waits.body.as_str()), (200, expected));
 }
 

@@ -1,0 +1,124 @@
+//! Who blocks whom, and what counts as a possible deadlock.
+
+use super::*;
+use crate::insight::{Link, QueueReport};
+use crate::keys::Readable;
+
+/// Plays lines such as `p holds A shared`, `p waits A`, or any line of a script. `p` is the label `pid`, and may be followed
+/// by further labels, as in `p,standby:true`.
+fn play(lines: &str) -> Script {
+    let mut script = Script::new(7, Limits::default(), &Residue { level: Level::NEWEST, ..Residue::default() });
+    for (number, line) in (1..).zip(lines.split(';')) {
+        let acquire = |(pid, what): (&str, &str)| {
+            format!("{number} acquire - {what} ttl=900000 wait=300000 labels=host:h,pid:{}", pid.trim())
+        };
+        let asked = line.split_once(" holds ").or_else(|| line.split_once(" waits "));
+        script.run(&asked.map_or_else(|| line.to_owned(), acquire));
+        script.run("go");
+    }
+    script
+}
+
+fn report(script: &Script, now_ms: u64, readable: Readable) -> QueueReport {
+    let survey = script.arbiter.survey(&script.table, LocalTime(now_ms), WallTime(WALL_START_MS + now_ms));
+    Chains::new(survey).report(&QueuesAsk { readable, lock: None, shown_max: 100 })
+}
+
+/// Each queue as `LOCK: LINK…`. A link is `LOCK=PID` for a holder or `LOCK<PID` for an earlier waiter, with `!` in a cycle.
+fn shown(report: &QueueReport) -> Vec<String> {
+    let link = |Link { lock, hold, labels, is_in_cycle, .. }: &Link| {
+        let (lock, sign) = (lock.as_ref().map_or("?", LockKey::name), if hold.is_some() { "=" } else { "<" });
+        format!(" {lock}{sign}{}{}", labels.get("pid").unwrap_or("?"), if *is_in_cycle { "!" } else { "" })
+    };
+    let queues = report.shown.iter();
+    queues
+        .map(|it| format!("{}:{}", it.waited_for.lock.name(), it.chain.iter().map(link).collect::<String>()))
+        .collect()
+}
+
+fn chains(lines: &str, now_ms: u64) -> Vec<String> {
+    shown(&report(&play(lines), now_ms, Readable::default()))
+}
+
+fn cycles(lines: &str, now_ms: u64) -> u64 {
+    report(&play(lines), now_ms, Readable::default()).cycles
+}
+
+const CROSSED: &str = "p holds A; q holds B; p waits B; q waits A";
+
+#[test]
+fn a_chain_leads_to_the_holder_at_its_end() {
+    let lines = "p holds A; q holds B; r holds C; s waits A; p waits B; q waits C";
+    assert_eq!(chains(lines, 90_000), ["A: A=p B=q C=r", "B: B=q C=r", "C: C=r"]);
+}
+
+#[test]
+fn a_cycle_is_flagged_once_it_has_lasted_and_comes_before_older_waits() {
+    assert_eq!(chains(CROSSED, 4_999), ["B: B=q A=p", "A: A=p B=q"]);
+    let lines = format!("r holds C; s waits C; t holds D; u waits D; {CROSSED}; t waits A");
+    assert_eq!(chains(&lines, 5_000), ["B: B=q! A=p!", "A: A=p! B=q!", "C: C=r", "D: D=t A=p B=q!"]);
+    assert_eq!((cycles(&lines, 4_999), cycles(&lines, 5_000)), (0, 1));
+}
+
+#[test]
+fn threads_of_a_busy_service_are_no_deadlock() {
+    assert_eq!(cycles("p holds A; q waits A; p waits A", 200_000), 0, "a thread waits for another");
+    assert_eq!(cycles("p holds A; p holds B; p waits B; p waits A", 200_000), 0, "one process");
+    let granted_later = "r holds C; q holds B; p waits B; time 2000; p holds A; q waits A";
+    assert_eq!(cycles(granted_later, 200_000), 0, "p got a lock while it waited");
+    let with_threads = format!("{CROSSED}; p waits B");
+    assert_eq!((cycles(&with_threads, 59_999), cycles(&with_threads, 60_000)), (0, 1));
+}
+
+#[test]
+fn a_semaphore_or_a_pool_is_stuck_only_if_no_other_holder_can_help() {
+    assert_eq!(cycles("p holds S of=2; r holds S of=2; q holds B; p waits B; q waits S of=2", 9_000), 0);
+    assert_eq!(cycles("p holds S of=2; r holds S of=2; q holds B; p waits B; r waits B; q waits S of=2", 9_000), 1);
+    assert_eq!(cycles("p holds A; r holds C; q holds B; p waits B; q waits A|C", 9_000), 0);
+    assert_eq!(cycles("p holds A; p holds C; q holds B; p waits B; q waits A|C", 9_000), 1);
+    assert_eq!(cycles("p holds A; r holds C; q holds B; p waits B; q waits A+C", 9_000), 1);
+}
+
+#[test]
+fn readers_deadlock_by_upgrading_and_behind_a_waiting_writer() {
+    assert_eq!(cycles("p holds A shared; q holds A shared; p waits A; q waits A", 9_000), 1);
+    let behind_a_writer = "p holds A shared; q holds B; w waits A; q waits A shared; p waits B";
+    assert_eq!(chains(behind_a_writer, 9_000), ["A: A=p! B=q! A<w!", "B: B=q! A<w! A=p!"]);
+}
+
+#[test]
+fn execs_of_one_shell_are_joined_by_their_marks_alone() {
+    assert_eq!(cycles("p,exec:10 holds A; q,exec:20 holds B; p,exec:11 waits B; q,exec:21 waits A", 9_000), 0);
+    assert_eq!(cycles("p,exec:10 holds A; p,exec:20 holds B; r,exec:10:1 waits B; s,exec:20:2 waits A", 9_000), 1);
+}
+
+#[test]
+fn a_standby_forms_no_edge_and_comes_last() {
+    let script = play("p holds A; q holds B; p,standby:true waits B; time 3000; q waits A");
+    let report = report(&script, 90_000, Readable::default());
+    assert_eq!(shown(&report), ["A: A=p", "B:"]);
+    assert_eq!((report.requests, report.standbys, report.longest_wait_ms, report.cycles), (2, 1, 87_000, 0));
+    assert_eq!(script.arbiter.longest_wait_ms(LocalTime(90_000)), Some(87_000));
+}
+
+#[test]
+fn a_lost_or_finished_hold_waits_for_nothing() {
+    assert_eq!(cycles(&format!("{CROSSED}; 9 break A #1"), 9_000), 0);
+    assert_eq!(cycles(&format!("{CROSSED}; 9 renew A #1 done"), 9_000), 0);
+}
+
+#[test]
+fn a_key_sees_no_name_and_no_holder_beyond_its_scope() {
+    let script = play(&format!("{CROSSED}; r holds C; s waits C; 9 key team new 1 read:A"));
+    let readable = script.table.keys().readable(&caller("1"), WallTime(WALL_START_MS)).unwrap();
+    let report = report(&script, 9_000, readable);
+    assert_eq!(shown(&report), ["A: A=p! ?<?!"]);
+    assert_eq!((report.requests, report.locks, report.cycles), (1, 1, 1));
+}
+
+#[test]
+fn a_long_chain_is_no_cycle_and_a_long_cycle_is_one() {
+    let holds: String = (0..100).fold(String::new(), |all, at| all + &format!("p{at} holds L{at};"));
+    let waits = |count: usize| (0..count).map(|at| format!("p{at} waits L{}", (at + 1) % 100)).collect::<Vec<_>>();
+    assert_eq!([99, 100].map(|count| cycles(&(holds.clone() + &waits(count).join(";")), 9_000)), [0, 1]);
+}
