@@ -5,7 +5,7 @@ import time
 from functools import partial
 
 from answers import SPOILED, html, with_fields
-from expect import FENCE, Unexpected, between, eventually, expect
+from expect import FENCE, Unexpected, between, containing, eventually, expect
 from messages import BATCH
 from registry import case, needs_a_lasting_client, needs_background_renewals
 
@@ -144,8 +144,10 @@ def batches_lose_a_broken_lock_alone(t):
     make_all_due(client, meanwhile=lambda: [t.cluster.break_lock(name, it["fence"]) for name, it in broken.items()])
     for name in broken:
         expect(client("lost", name=name, within=30), lost=True, reason="not_holder")
-    was_in_a_batch = any(name in batch.renewed for batch in link.asked(BATCH) for name in broken)
-    expect({"was_in_a_batch": was_in_a_batch}, was_in_a_batch=True)
+    in_a_batch = [name for name in broken if any(name in batch.renewed for batch in link.asked(BATCH))]
+    expect({"was_in_a_batch": bool(in_a_batch)}, was_in_a_batch=True)
+    if not t.kills:  # One is enough: the node may not have applied the latest breaks yet.
+        expect({"errors": [client("unlock", name=name) for name in in_a_batch]}, errors=containing("a test"))
     expect(client("held_many", prefix=prefix), held=4)
     expect(client("unlock_many", prefix=prefix))
 

@@ -184,8 +184,8 @@ class Cluster:
     def release(self, held):
         self.ask("/v1/locks/release", {"name": held["name"], "token": held["token"]})
 
-    def break_lock(self, name, fence, holder_is_dead=False):
-        body = {"name": name, "fence": fence, "reason": "a test", "holder_is_dead": holder_is_dead}
+    def break_lock(self, name, fence, holder_is_dead=False, reason="a test"):
+        body = {"name": name, "fence": fence, "reason": reason, "holder_is_dead": holder_is_dead}
         return self.ask("/v1/admin/locks/break", body)
 
     def get(self, name):

@@ -1,7 +1,7 @@
 """Cases about the reason that a guard gives for the loss of its lock."""
 
-from expect import FENCE, containing, eventually, expect
-from registry import case, not_for
+from expect import FENCE, Like, containing, eventually, expect
+from registry import LeftOut, case, not_for
 
 needs_a_reason = not_for("cli", because="exec has one exit code for every loss")
 
@@ -15,6 +15,31 @@ def the_reason_for_the_loss_of_a_broken_lock_is_not_holder(t):
     t.cluster.break_lock(lock, taken["fence"])
     expect(guard("lost", name=lock, within=30), lost=True, reason="not_holder")
     expect(guard("held", name=lock), held=False, reason="not_holder")
+
+
+@case
+def the_error_for_a_broken_lock_has_the_reason_of_the_break_on_one_line(t):
+    if t.kills:
+        raise LeftOut("a node that was restarted may not know the reason")
+    client = t.client()
+    renewed, released, bare = (f"{t.lock()}/{number}" for number in range(3))
+    why = Like("the reason on one line", lambda seen: "disk swap" in str(seen) and "\nforged" not in seen)
+
+    def break_lock(name, taken):
+        t.cluster.break_lock(name, taken["fence"], reason="disk swap\nforged")
+
+    break_lock(renewed, client("lock", name=renewed, ttl=12))
+    expect(client("lost", name=renewed, within=30), lost=True)
+    expect(client("unlock", name=renewed), error="not_holder", message=why)
+
+    if t.language != "cli":  # A job that has ended in time keeps its exit code.
+        break_lock(released, client("lock", name=released, ttl=600))
+        seen = client("unlock", name=released)
+        expect(seen, error=t.gone, message=why if seen else None)
+
+    held = t.cluster.hold(bare)
+    break_lock(bare, held)
+    expect(client("renew", name=bare, token=held["token"]), error="not_holder", message=why)
 
 
 @case

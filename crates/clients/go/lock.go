@@ -71,10 +71,14 @@ func lostReasonOf(err error) LostReason {
 func lostError(reason LostReason, trouble string) *Error {
 	why := map[LostReason]string{
 		LostExpired:      "it expired, because no renewal succeeded in time" + ifAny(" (%s)", trouble),
-		LostNotHolder:    "the cluster says that it was broken, or released by somebody else",
+		LostNotHolder:    "this program has released its token",
 		LostWrongCluster: "an endpoint now leads to another cluster",
 	}
-	return &Error{Kind: ErrNotHolder, Code: "not_holder", Message: "the lock was lost, and somebody else may have it: " + why[reason]}
+	return lostBecause(why[reason])
+}
+
+func lostBecause(why string) *Error {
+	return &Error{Kind: ErrNotHolder, Code: "not_holder", Message: "the lock was lost, and somebody else may have it: " + why}
 }
 
 // Lock takes a lock and renews it until [Lock.Release]. If somebody else has the lock until the wait is over, the error is

@@ -43,7 +43,7 @@ func TestLostLockSaysWhy(t *testing.T) {
 		cluster, code, words string
 	}{
 		lockstead.LostExpired:      {503, "ours", "no_leader", "no renewal succeeded in time (http://"},
-		lockstead.LostNotHolder:    {409, "ours", "not_holder", "broken"},
+		lockstead.LostNotHolder:    {409, "ours", "not_holder", "the cluster says: no?more"},
 		lockstead.LostWrongCluster: {409, "theirs", "wrong_cluster", "another cluster"},
 	} {
 		t.Run(string(reason), func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestLostLockSaysWhy(t *testing.T) {
 					return
 				}
 				w.Header().Set("Lockstead-Cluster", test.cluster)
-				http.Error(w, `{"error":{"code":"`+test.code+`","message":"no"}}`, test.status)
+				http.Error(w, `{"error":{"code":"`+test.code+`","message":"no\nmore"}}`, test.status)
 			})
 			lock := take(t, connect(t, node.URL, log.option()), "a", lockstead.Options{TTL: 4 * time.Second})
 			if lock.LostReason() != "" {

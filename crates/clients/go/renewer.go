@@ -70,13 +70,12 @@ func (r *renewer) state(h *hold) (time.Duration, LostReason) {
 
 // noteRefusal takes in the result of the last request for a removed hold. It returns an error if the lock was lost.
 func (r *renewer) noteRefusal(h *hold, err error) error {
-	reason := lostReasonOf(err)
-	if reason == "" {
+	if lostReasonOf(err) == "" {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lose(h, reason)
+	r.loseByRefusal(h, err)
 	return h.lostError
 }
 
@@ -168,7 +167,7 @@ func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failed
 	case errors.Is(err, context.Canceled): // A slow batch has renewed it.
 		r.prolong(h, 0, 0)
 	case lostReasonOf(err) != "":
-		r.lose(h, lostReasonOf(err))
+		r.loseByRefusal(h, err)
 	default:
 		h.failedTurns++
 		r.retryAlone(h, max(now(), t.start+h.patience()))
@@ -247,6 +246,16 @@ func (r *renewer) checkAt(h *hold, at time.Duration) time.Duration {
 
 func (r *renewer) lose(h *hold, reason LostReason) {
 	r.loseWith(h, reason, lostError(reason, cmp.Or(h.trouble, r.trouble)))
+}
+
+// loseByRefusal takes an error that means a loss. It passes on the node's message, which says how the hold ended.
+func (r *renewer) loseByRefusal(h *hold, err error) {
+	var refused *Error
+	if errors.As(err, &refused) && refused.Kind == ErrNotHolder {
+		r.loseWith(h, LostNotHolder, lostBecause("the cluster says: "+refused.Message))
+	} else {
+		r.lose(h, lostReasonOf(err))
+	}
 }
 
 func (r *renewer) loseWith(h *hold, reason LostReason, lost *Error) {

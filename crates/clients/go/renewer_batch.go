@@ -153,7 +153,7 @@ func (r *renewer) settle(b *renewalBatch, sent time.Duration) (undecided *renewa
 			r.noteRenewal(m.hold, m.deadline, sent)
 		case m.failure.err == nil: // It was turned back.
 		case lostReasonOf(m.failure.err) != "":
-			r.lose(m.hold, lostReasonOf(m.failure.err))
+			r.loseByRefusal(m.hold, m.failure.err)
 		case m.failure.err.Kind == ErrUnavailable && !m.failure.isStale:
 			undecided = cmp.Or(undecided, m)
 		}

@@ -1,6 +1,7 @@
 "use strict";
 
 const { completeLock, doneInWords, inWords } = require("./holders.js");
+const { printable } = require("./log.js");
 
 class LocksteadError extends Error {
   name = "LocksteadError";
@@ -37,7 +38,9 @@ class UnavailableError extends LocksteadError {
  */
 function refusal(error, asked, pool) {
   const { code, message, holders = [], hold_off_ms = 0, allowed } = error;
-  if (code === "not_holder") return new NotHolderError(message, { code });
+  if (code === "not_holder") {
+    return new NotHolderError(printable(message), { code });
+  }
   if (code === "already_done") return alreadyDone({ ...error, name: asked });
   // After a restore nothing is granted for a while, and nobody holds the lock.
   if (code !== "done" && (code !== "held" || hold_off_ms > 0)) {

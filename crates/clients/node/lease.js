@@ -6,6 +6,7 @@
 const { deadlineOf } = require("./answers.js");
 const { now } = require("./clock.js");
 const { NotHolderError } = require("./errors.js");
+const { printable } = require("./log.js");
 const { Holding } = require("./registry.js");
 
 /** @typedef {import("./index.js").LostReason} LostReason */
@@ -13,7 +14,7 @@ const { Holding } = require("./registry.js");
 const TTL_DEFAULT = 30_000;
 const IN_WORDS = {
   expired: "it has expired, because no node has renewed it in time",
-  not_holder: "it was broken, or released by somebody else",
+  not_holder: "its hold has ended",
   wrong_cluster: "another cluster answers now",
 };
 
@@ -136,7 +137,7 @@ class Lease {
   recordLoss(reason, detail) {
     this.lostReason = reason;
     const name = JSON.stringify(this.proof.name);
-    const message = `the lock ${name} is lost, stop what it protects: ${IN_WORDS[reason]} (${detail})`;
+    const message = `the lock ${name} is lost, stop what it protects: ${IN_WORDS[reason]} (${printable(detail)})`;
     this.#log.warn(message);
     return new NotHolderError(message, { code: "not_holder" });
   }

@@ -115,6 +115,15 @@ function escaped(text) {
 }
 
 /**
+ * Replaces what could steer a terminal or forge a line in a log.
+ *
+ * @param {string} text
+ */
+function printable(text) {
+  return text.replace(UNPRINTABLE, "?");
+}
+
+/**
  * Makes a string from the network fit for a message. A proxy may echo the
  * request, so whatever looks like a token, request_id or key is taken out.
  *
@@ -131,3 +140,4 @@ function harmless(text) {
 
 exports.harmless = harmless;
 exports.Log = Log;
+exports.printable = printable;

@@ -171,6 +171,16 @@ describe("behind a proxy", { concurrency: true, ...limit }, () => {
     assert.equal(lock.lostReason, "not_holder");
   });
 
+  test("the reason for a loss is whole, and on one line", async (t) => {
+    const long = "x".repeat(300);
+    const error = { code: "not_holder", message: `${long}\nmore` };
+    const link = await proxy(t, ({ path }, forward) =>
+      path.endsWith("/release") ? refusal(forward, 409, error) : forward(),
+    );
+    const lock = await new Client(link.url, patient).lock(newName());
+    await assert.rejects(lock.release(), new RegExp(`${long}\\?more`));
+  });
+
   test("stuck renewals don't starve another one", async (t) => {
     const name = newName();
     const isRenewal = ({ path }) => path.endsWith("/renew");

@@ -113,10 +113,10 @@ final class Hold
     }
 
     /** Notes that the token is gone, which this guard has not heard from the cluster itself. */
-    public function revoke(): void
+    public function revoke(?LocksteadException $cause = null): void
     {
         if ($this->validFor() > 0) {
-            $this->lose(new NotHolderException('The lock is not held with this token any more', 'not_holder'));
+            $this->lose($cause ?? new NotHolderException('it was ended elsewhere in this program', 'not_holder'));
         }
     }
 
@@ -319,7 +319,7 @@ final class Hold
         $this->lastTrouble = $trouble;
         $this->unregister();
         if ($this->lostReason === 'not_holder') {
-            Registry::current()->revoke($this->name, $this->token);
+            Registry::current()->revoke($this->name, $this->token, $trouble);
         }
         $this->cluster->log->warning($this->lossError()->getMessage());
     }
@@ -338,7 +338,7 @@ final class Hold
             'expired' => $trouble === null
                 ? "it has expired, because it was not renewed within its ttl of {$this->ttl} s"
                 : "it has expired, because no renewal succeeded in time. $trouble",
-            'not_holder' => 'the cluster says that it was broken, or released by somebody else',
+            'not_holder' => (string) $trouble,
             'wrong_cluster' => "an endpoint leads to another cluster. $trouble",
             null => $this->isReleased ? 'it was released' : 'it belongs to the parent of this forked process',
         };

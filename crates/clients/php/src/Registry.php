@@ -133,14 +133,14 @@ final class Registry
     }
 
     /** Tells the guards of a token, and the acquires that may bring it, that it is gone. */
-    public function revoke(string $name, string $token): void
+    public function revoke(string $name, string $token, ?LocksteadException $cause = null): void
     {
         foreach ($this->acquires as $acquire) {
             $acquire->revoked[$token] = true;
         }
         $grant = $this->grantsOf($name)[$token] ?? null;
         foreach ($grant === null ? [] : $grant->guards as $guard) {
-            $guard->revoke();
+            $guard->revoke($cause);
         }
     }
 }

@@ -110,7 +110,7 @@ final class LockTest extends TestCase
         }
         $client->lock($this->name, ttl: 600);
         self::assertCount(2, $logger->lines['warning']);
-        self::assertStringContainsString('released by somebody else', $logger->lines['warning'][0]);
+        self::assertStringContainsString('ended elsewhere in this program', $logger->lines['warning'][0]);
         self::assertStringContainsString('still held', $logger->lines['warning'][1]);
         self::assertStringNotContainsString($lock->token, json_encode($logger->lines));
     }

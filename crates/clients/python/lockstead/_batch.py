@@ -117,7 +117,7 @@ class Batch:
                 hold.extend(Reply(self._exchange.started, answer))
             elif isinstance(answer, Answer) and answer.code == "not_holder":
                 if hold.is_active:  # Its own release may have overtaken the batch.
-                    hold.lose("not_holder")
+                    hold.lose("not_holder", str(_answers.as_error(answer)))
             elif isinstance(answer, Trouble) or answer.decides:
                 hold.goes_alone = True  # A single call may have a newer key.
 

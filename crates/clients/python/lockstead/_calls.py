@@ -372,7 +372,10 @@ class Calls:
             if job and (job["last_success"] or {}).get("fence") == hold.fence:
                 return
         hold.trouble = ask.troubles
-        hold.lose("not_holder" if answer else "expired")
+        if answer:
+            hold.lose("not_holder", str(as_error(answer)))
+        else:
+            hold.lose("expired")
         self.end_lost(hold)
         raise hold.error()
 

@@ -80,8 +80,8 @@ class Guard:
         self._hold.give_up()
         try:
             yield from self._calls.end(self._hold, ending)
-        except NotHolder:
-            self._hold.lose("not_holder")
+        except NotHolder as refusal:
+            self._hold.lose("not_holder", str(refusal))
             raise self._hold.error() from None
 
     def _end_in_background(self, ending: Ending) -> Steps[None]:

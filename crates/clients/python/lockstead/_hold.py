@@ -24,7 +24,7 @@ LostReason = Literal["expired", "not_holder", "wrong_cluster"]
 
 IN_WORDS: dict[LostReason, str] = {
     "expired": "it expired, because no renewal succeeded in time",
-    "not_holder": "the cluster says that it was broken, or released by someone else, or has expired",
+    "not_holder": "this program has released its token",
     "wrong_cluster": "the nodes that answer now belong to another cluster",
 }
 
@@ -58,6 +58,8 @@ class Hold:
         self.granted = now()
         self.deadline = deadline_of(reply)
         self.lost_reason: LostReason | None = None
+        # How the hold ended, if a node has said so.
+        self._node_message = ""
         # Says what is wrong with the renewals, while something is.
         self.trouble: Callable[[], str] | None = None
         # A batch has brought an answer that only a single call can deal with.
@@ -102,9 +104,9 @@ class Hold:
         self.deadline = max(self.deadline, deadline_of(renewal))
         self.trouble, self.goes_alone = None, False
 
-    def lose(self, reason: LostReason) -> None:
+    def lose(self, reason: LostReason, node_message: str = "") -> None:
         if self.lost_reason is None:
-            self.lost_reason = reason
+            self._node_message, self.lost_reason = node_message, reason
             self._ended()
             _log.warning("%s", self._loss())
 
@@ -125,7 +127,8 @@ class Hold:
     def _loss(self) -> str:
         reason, trouble = self.lost_reason or "not_holder", self.trouble
         details = trouble() if trouble and reason == "expired" else ""
-        return f"the lock {self.name!r} was lost: {IN_WORDS[reason]}" + (f" ({details})" if details else "")
+        why = f"the cluster says: {self._node_message}" if self._node_message else IN_WORDS[reason]
+        return f"the lock {self.name!r} was lost: {why}" + (f" ({details})" if details else "")
 
     def _ended(self) -> None:
         self.alarms.clear()

@@ -198,7 +198,7 @@ class Renewer:
         if not hold.is_active:  # Its own release may have overtaken the renewal.
             return
         if isinstance(error, NotHolder):
-            hold.lose("not_holder")
+            hold.lose("not_holder", str(error))
         elif isinstance(error, Refused) and error.code == "wrong_cluster":
             hold.lose("wrong_cluster")
         else:

@@ -51,14 +51,14 @@ def test_stuck_renewals_do_not_hold_up_another(proxy, name, caplog):
 @pytest.mark.parametrize("reason", ["not_holder", "wrong_cluster"])
 def test_a_lock_says_why_it_was_lost(proxy, name, reason, caplog):
     def change(asked, said):
-        refusal = b'{"error": {"code": "%s", "message": "no"}}' % reason.encode()
+        refusal = rb'{"error": {"code": "%s", "message": "no\nmore"}}' % reason.encode()
         return (said._replace(status=409, body=refusal) if asked.path.endswith("renew") else said).whole()
 
     caplog.set_level(logging.DEBUG, "lockstead")
     lock = lasting(proxy, change).lock(name, ttl=80)
     assert lock.wait_until_lost(PATIENCE)
     assert lock.lost_reason == reason
-    with pytest.raises(lockstead.NotHolder, match="broken" if reason == "not_holder" else "another cluster"):
+    with pytest.raises(lockstead.NotHolder, match=r"no\?more" if reason == "not_holder" else "another cluster"):
         lock.release()
     eventually(lambda: "was lost" in caplog.text)
     assert lock.token not in caplog.text

@@ -60,14 +60,14 @@ class LocksteadTest < TestCase
     @node.locks.clear
     assert lock.wait_until_lost(30)
     assert_equal 'not_holder', lock.lost_reason
-    assert_match(/broken/, assert_raises(Lockstead::NotHolder) { lock.release }.message)
+    assert_match(/says: not_holder/, assert_raises(Lockstead::NotHolder) { lock.release }.message)
     eventually('the loss is logged') { @log.warnings.grep(/"x" was lost/).one? }
   end
 
   def test_a_loss_that_only_the_release_finds_has_a_reason_too
     lock = @client.lock('x', ttl: 3600)
-    @node.intercept { FakeNode.error(409, 'not_holder') }
-    assert_raises(Lockstead::NotHolder) { lock.release }
+    @node.intercept { FakeNode.error(409, 'not_holder', message: "no\nmore") }
+    assert_match(/no\?more/, assert_raises(Lockstead::NotHolder) { lock.release }.message)
     assert_equal ['not_holder', nil], [lock.lost_reason, lock.release]
   end
 

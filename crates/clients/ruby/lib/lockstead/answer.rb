@@ -5,11 +5,13 @@ module Lockstead
   Answer = Struct.new(:body, :sent, :unsure) do # :nodoc:
     def code = body.dig(:error, :code)
 
+    # The message of a refusal, fit for a log.
+    def message = Trouble.printable(body[:error][:message] || code, 1000)
+
     # The answer itself, or the error that it stands for.
     def value
       return body unless code
 
-      message = Trouble.printable(body[:error][:message] || code, 1000)
       hold_off_ms = body[:error][:hold_off_ms]
       raise NotHolder, message if code == 'not_holder'
       # After a restore nobody gets a lock for a while: that isn't somebody else who does the work.

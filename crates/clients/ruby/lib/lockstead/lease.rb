@@ -13,7 +13,7 @@ module Lockstead
     TTL_MS_DEFAULT = 30_000
     LOSSES = {
       'expired' => 'it expired, because no renewal succeeded in time',
-      'not_holder' => 'the cluster says that it was broken, or released by somebody else',
+      'not_holder' => 'this program has released its token',
       'wrong_cluster' => 'a node of another cluster answered'
     }.freeze
 
@@ -107,7 +107,11 @@ module Lockstead
       @trouble = nil
     end
 
-    def lose(reason) = conclude(reason)
+    # +node_message+ says how the hold ended.
+    def lose(reason, node_message = nil)
+      @node_message ||= node_message if @endings.empty?
+      conclude(reason)
+    end
 
     # If the lease is lost, it leaves the Registry and the loss is logged, only once. Only for background threads.
     def report_loss
@@ -151,6 +155,7 @@ module Lockstead
       answer = ending == :failed ? Registry.release(self) { release(result: 'failed') } : keep_or_release(ending)
       return answer&.value unless answer&.code == 'not_holder'
 
+      @node_message = answer.message
       @reason_at_finish = answer.code
       raise NotHolder, lost_message
     ensure
@@ -251,6 +256,7 @@ module Lockstead
 
     def loss_in_words
       return @loss_at_finish if @loss_at_finish
+      return "the cluster says: #{@node_message}" if @node_message && lost_reason == 'not_holder'
 
       words = LOSSES.fetch(lost_reason)
       cause = trouble || @renewer.trouble

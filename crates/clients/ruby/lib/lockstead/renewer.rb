@@ -159,7 +159,7 @@ module Lockstead
       @batches.each { |batch| batch.forget(lease) }
       case answer.code
       when nil then lease.prolong(answer)
-      when 'not_holder', 'wrong_cluster' then lease.lose(answer.code)
+      when 'not_holder', 'wrong_cluster' then lease.lose(answer.code, answer.message)
       when 'invalid_ttl' then answer.value unless lease.note_refused_ttl
       else answer.value # Any other refusal says nothing about the lock.
       end
