@@ -59,7 +59,11 @@ test("a machine takes over a failed run, once", { timeout }, async () => {
     logger,
   };
   let runs = 0;
-  const work = () => assert.ok(++runs > 1, "the first run fails");
+  const work = async () => {
+    assert.ok(++runs > 1, "the first run fails");
+    const { holders } = await direct.get(options.name);
+    assert.equal(holders[0].metadata.standby, "true");
+  };
   const tasks = [1, 2, 3].map(() => scheduleOnce("@yearly", work, options));
   const ends = await Promise.allSettled(tasks.map((task) => task.execute()));
   assert.deepEqual(ends.map((end) => end.status).sort(), [

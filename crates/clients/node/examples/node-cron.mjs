@@ -55,7 +55,9 @@ export function scheduleOnce(
   const run = async (context) => {
     // A task that was stopped may have been started again.
     requireOwnName(job);
-    const terms = { schedule, zone, at: context.date, wait };
+    // A machine that waits only stands by, which is no sign of trouble.
+    const labels = wait ? { standby: "true" } : undefined;
+    const terms = { schedule, zone, at: context.date, wait, labels };
     let hasStarted = false;
     try {
       return await client.withLock(name, terms, (_, signal) => {

@@ -239,6 +239,7 @@ def test_a_host_that_stands_by_runs_a_job_that_has_failed(host, client, name) ->
     other = client.lock(name, schedule="0 3 * * *", zone="UTC", at=FIRST)
     host.add(lambda: "ran", **only(FIRST), lock_name=name)
     eventually(lambda: waiters(client, name))
+    assert client.get(name)["waiters"][0]["metadata"]["standby"] == "true"
     other.failed()
     assert host.outcome() == "ran"
 

@@ -30,7 +30,8 @@ class _WaitIsOver(Exception):
 
 
 def take(calls: Calls, terms: Terms, check: Callable[[], None] | None = None) -> Lock:
-    claim = calls.claim(terms, blocks=True, is_for_guard=True)
+    # A host that waits only stands by, which is no sign of trouble.
+    claim = calls.claim(terms._replace(labels={"standby": "true"}), blocks=True, is_for_guard=True)
     return _blocking.take(calls, claim, is_for_block=True, check=check)
 
 
