@@ -129,10 +129,13 @@ hooks:
 
 # For the Prometheus Operator.
 monitoring:
-  # A ServiceMonitor. With TLS it gets the API key `prometheus`, which you may also define in `keys`.
+  # A ServiceMonitor. With TLS it gets the API key `prometheus`, which allows read:*. For a new release,
+  # define it in `keys` with allow: ["read:/metrics"].
   serviceMonitor: false
   # A PrometheusRule. The alerts cover all releases, so turn them on in one.
   alerts: false
+  # With alerts: also the one on possible deadlocks. Threads that share a process can set it off by mistake.
+  deadlockAlert: false
   # The labels by which your Prometheus selects these two.
   labels: {}
   # The label `cluster` of the metrics. Default: NAMESPACE/NAME.

@@ -8,6 +8,8 @@
 # A summary that names a member looks its address up in lockstead_peer_info. So the alert itself needs no join, and
 # also fires for nodes that lack that metric.
 #
+# The alert on possible deadlocks is off unless you also load deadlock-alert.yml.
+#
 # The thresholds fit the default timing. It is made for round trips up to 200 ms and syncs up to 300 ms. On a fast
 # network with fast disks, lower those of the three alerts that end in Slow.
 
@@ -413,8 +415,31 @@ groups:
             time{{ else }}scheduled jobs that have not succeeded in time: {{ $value }}{{ end }}
           runbook: docs/operations.md#scheduled-jobs-that-are-overdue
 
+      - alert: LocksteadJobsFailed
+        # It lasts until the job succeeds, or is paused or forgotten. It stays beside LocksteadJobsOverdue, because its
+        # end would read as a recovery. Nodes and names count as they do there.
+        expr: |
+          max by (cluster, name) (
+            (
+              lockstead_job_failed{job="lockstead"}
+              or lockstead_jobs_failed{job="lockstead"} - sum without (name) (lockstead_job_failed{job="lockstead"})
+              or lockstead_jobs_failed{job="lockstead"}
+            ) > 0
+            and ignoring (name) lockstead_ready{job="lockstead"} == 1
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.cluster }}: {{ if $labels.name }}the scheduled job {{ printf "%q" $labels.name }} has
+            failed{{ else }}scheduled jobs that have failed: {{ $value }}{{ end }}
+          runbook: docs/operations.md#scheduled-jobs-that-are-overdue
+
       - alert: LocksteadManyWaiters
-        expr: sum by (cluster) (lockstead_waiting{job="lockstead"}) > 1000
+        # Standbys count as waiters, but not for the longest wait. So that is 0 if nobody else waits.
+        expr: |
+          sum by (cluster) (lockstead_waiting{job="lockstead"}) > 1000
+          unless max by (cluster) (lockstead_longest_wait_seconds{job="lockstead"}) == 0
         for: 10m
         labels:
           severity: info
@@ -423,7 +448,7 @@ groups:
           runbook: docs/operations.md#a-job-hangs-who-has-its-lock
 
       - alert: LocksteadLongWait
-        # How long a request may wait depends on what the locks protect.
+        # How long a request may wait depends on what the locks protect. Standbys don't count.
         expr: max by (cluster) (lockstead_longest_wait_seconds{job="lockstead"}) > 3600
         for: 1m
         labels:

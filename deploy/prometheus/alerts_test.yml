@@ -6,6 +6,7 @@
 
 rule_files:
   - alerts.yml
+  - deadlock-alert.yml
 
 evaluation_interval: 15s
 
@@ -933,7 +934,7 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 6m
 
-  - name: many wait in one cluster, and a thousand in another
+  - name: many wait in one cluster, a thousand in another, and only standbys in a third
     interval: 15s
     input_series:
       - series: up{job="lockstead", cluster="many", instance="a:1"}
@@ -942,6 +943,14 @@ tests:
         values: "1001x60"
       - series: lockstead_waiting{job="lockstead", cluster="few", instance="b:1"}
         values: "1000x60"
+      - series: lockstead_longest_wait_seconds{job="lockstead", cluster="many", instance="a:1"}
+        values: "2x60"
+      - series: lockstead_longest_wait_seconds{job="lockstead", cluster="many", instance="follower:1"}
+        values: "0x60"
+      - series: lockstead_waiting{job="lockstead", cluster="standbys", instance="c:1"}
+        values: "2000x60"
+      - series: lockstead_longest_wait_seconds{job="lockstead", cluster="standbys", instance="c:1"}
+        values: "0x60"
     promql_expr_test:
       - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
         eval_time: 9m45s
@@ -1119,3 +1128,88 @@ tests:
             exp_annotations:
               summary: "main: scheduled jobs that have not succeeded in time: 2"
               runbook: docs/operations.md#scheduled-jobs-that-are-overdue
+
+  - name: a failed job has one alert at once, also when it is overdue; those without a name share one
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x20"
+      - series: lockstead_ready{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x20"
+      - series: lockstead_jobs_failed{job="lockstead", cluster="main", instance="a:1"}
+        values: "0 1 3 1x7 0x9"
+      - series: lockstead_job_failed{job="lockstead", cluster="main", instance="a:1", name="jobs/bad"}
+        values: "0 1x9 0x9"
+      - series: lockstead_job_failed{job="lockstead", cluster="main", instance="a:1", name="jobs/fine"}
+        values: "0x20"
+      - series: lockstead_job_overdue{job="lockstead", cluster="main", instance="a:1", name="jobs/bad"}
+        values: "0x3 1x6 0x9"
+      - series: lockstead_ready{job="lockstead", cluster="main", instance="b:1"}
+        values: "1x20"
+      - series: lockstead_jobs_failed{job="lockstead", cluster="main", instance="b:1"}
+        values: "0 1 3 1x7 0x9"
+      - series: lockstead_job_failed{job="lockstead", cluster="main", instance="b:1", name="jobs/bad"}
+        values: "0 1x9 0x9"
+      # A node that is cut off, and one with --job-metrics off.
+      - series: lockstead_ready{job="lockstead", cluster="main", instance="c:1", vote="no"}
+        values: "0x20"
+      - series: lockstead_jobs_failed{job="lockstead", cluster="main", instance="c:1", vote="no"}
+        values: "7x20"
+      - series: lockstead_ready{job="lockstead", cluster="secret", instance="d:1"}
+        values: "1x20"
+      - series: lockstead_jobs_failed{job="lockstead", cluster="secret", instance="d:1"}
+        values: "0 0 4 0x17"
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 45s
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="LocksteadJobsFailed", name="jobs/bad"}', value: 1}
+          - {labels: '{alertname="LocksteadJobsOverdue", name="jobs/bad"}', value: 1}
+      - expr: ALERTS
+        eval_time: 11m
+    alert_rule_test:
+      - alertname: LocksteadJobsFailed
+        eval_time: 1m
+        exp_alerts:
+          - &failed
+            exp_labels: {cluster: main, name: jobs/bad, severity: warning}
+            exp_annotations:
+              summary: 'main: the scheduled job "jobs/bad" has failed'
+              runbook: docs/operations.md#scheduled-jobs-that-are-overdue
+      - alertname: LocksteadJobsFailed
+        eval_time: 2m
+        exp_alerts:
+          - *failed
+          - exp_labels: {cluster: main, severity: warning}
+            exp_annotations:
+              summary: "main: scheduled jobs that have failed: 2"
+              runbook: docs/operations.md#scheduled-jobs-that-are-overdue
+          - exp_labels: {cluster: secret, severity: warning}
+            exp_annotations:
+              summary: "secret: scheduled jobs that have failed: 4"
+              runbook: docs/operations.md#scheduled-jobs-that-are-overdue
+
+  - name: a possible deadlock lasts in one cluster, and ends by itself in another
+    interval: 15s
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x10"
+      - series: lockstead_possible_deadlocks{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x2 0x7"
+      - series: lockstead_possible_deadlocks{job="lockstead", cluster="main", instance="b:1"}
+        values: "0x2 1x7"
+      - series: lockstead_possible_deadlocks{job="lockstead", cluster="brief", instance="c:1"}
+        values: "1x3 0x6"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 45s
+    alert_rule_test:
+      - alertname: LocksteadPossibleDeadlock
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {cluster: main, severity: warning}
+            exp_annotations:
+              summary: "main: programs seem to wait for each other's locks; possible deadlocks: 1"
+              runbook: docs/operations.md#possible-deadlocks

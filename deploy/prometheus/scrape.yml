@@ -8,13 +8,15 @@ global:
 
 rule_files:
   - alerts.yml
+  # Off by default, because threads can look like a deadlock.
+  # - deadlock-alert.yml
 
 scrape_configs:
   # The alerts name this job, and the label `cluster`, which tells clusters apart.
   - job_name: lockstead
     metrics_path: /metrics
     scrape_timeout: 5s
-    # Without TLS, delete these five lines. The key: lockstead key new prometheus --allow 'read:*'
+    # Without TLS, delete these five lines. The key: lockstead key new prometheus --allow read:/metrics
     scheme: https
     tls_config:
       ca_file: /etc/prometheus/lockstead-ca.pem

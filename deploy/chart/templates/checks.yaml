@@ -43,6 +43,9 @@
     {{- fail "keys.backup-cronjob.allow must have read:*, because the backups are saved with this key." }}
   {{- end }}
 {{- end }}
+{{- if and .Values.monitoring.deadlockAlert (not .Values.monitoring.alerts) }}
+  {{- fail "monitoring.deadlockAlert needs monitoring.alerts." }}
+{{- end }}
 {{- $own := "node-id|data-dir|(peer-)?listen|advertise(-peer)?|tls-dir|bootstrap|existing-cluster|join|learner|standby|replace-lost|restore|keys|hold-off|holders-are-dead|fence-floor" }}
 {{- range .Values.extraArgs }}
   {{- if regexMatch (printf "^--(%s|config)(=|$)" $own) . }}

@@ -48,4 +48,8 @@ spec:
   groups:
     {{- $groups := (.Files.Get "alerts.yml" | fromYaml).groups }}
     {{- required "The chart's alerts.yml has no alerts. In the repository it must be a symbolic link." $groups | toYaml | nindent 4 }}
+    {{- if $monitoring.deadlockAlert }}
+    {{- $groups = (.Files.Get "deadlock-alert.yml" | fromYaml).groups }}
+    {{- required "The chart's deadlock-alert.yml has no alert. In the repository it must be a symbolic link." $groups | toYaml | nindent 4 }}
+    {{- end }}
 {{- end }}

@@ -1,0 +1,1 @@
+../prometheus/deadlock-alert.yml
