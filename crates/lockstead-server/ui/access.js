@@ -32,11 +32,22 @@ export function mayAdminister(identity, name) {
 }
 
 /**
+ * Whether the key may read any name that begins with `prefix`. The API refuses other prefixes.
+ * @param {Identity} identity
+ * @param {string} prefix
+ */
+export function mayReadUnder(identity, prefix) {
+  return ranges(identity.allow).some(
+    (range) => contains(range, prefix) || range.name.startsWith(prefix),
+  );
+}
+
+/**
  * A name for a sample command: one that the key may read, unless that would need quotes in a shell.
  * @param {Identity} identity
  */
 export function exampleName(identity) {
-  const names = readableRanges(identity, "").map(({ name, isPrefix }) =>
+  const names = ranges(identity.allow).map(({ name, isPrefix }) =>
     isPrefix ? `${name}demo` : name,
   );
   return names.find((name) => /^\w[\w./:-]*$/.test(name)) ?? "demo";
@@ -47,30 +58,7 @@ export function exampleName(identity) {
  * @param {Identity} identity
  */
 export function anyReadableName(identity) {
-  return readableRanges(identity, "")[0]?.name || "-";
-}
-
-/**
- * The readable names that begin with `prefix`, as sorted ranges that don't overlap.
- * @param {Identity} identity
- * @param {string} prefix
- */
-export function readableRanges(identity, prefix) {
-  const sorted = ranges(identity.allow)
-    .map((range) =>
-      range.isPrefix && contains(range, prefix)
-        ? { name: prefix, isPrefix: true }
-        : range,
-    )
-    .filter(({ name }) => name.startsWith(prefix))
-    .sort(
-      (a, b) =>
-        compareBytes(a.name, b.name) || Number(b.isPrefix) - Number(a.isPrefix),
-    );
-  return sorted.filter(
-    ({ name }, index) =>
-      !sorted.slice(0, index).some((earlier) => contains(earlier, name)),
-  );
+  return ranges(identity.allow)[0]?.name || "-";
 }
 
 /**
@@ -93,17 +81,4 @@ function ranges(scopes) {
  */
 function contains(range, name) {
   return range.isPrefix ? name.startsWith(range.name) : name === range.name;
-}
-
-/**
- * The API orders names by their UTF-8 bytes, while `<` compares UTF-16.
- * @param {string} a
- * @param {string} b
- */
-export function compareBytes(a, b) {
-  const [left, right] = [a, b].map((name) => new TextEncoder().encode(name));
-  const index = left.findIndex((byte, at) => byte !== right[at]);
-  return index < 0
-    ? left.length - right.length
-    : left[index] - (right[index] ?? -1);
 }

@@ -13,7 +13,6 @@ import {
   scopeNote,
 } from "./paging.js";
 import { read } from "./quorum.js";
-import { getJob } from "./reads.js";
 import { href, isAt, placeOf } from "./routes.js";
 import { text } from "./text.js";
 import { countTile, tiles } from "./tiles.js";
@@ -52,14 +51,19 @@ export function jobsView(route, identity) {
     FILTERS.map(({ state }) => state),
   );
   const filter = FILTERS.find(({ state }) => state === place.state);
-  const loadPage = listLoader(identity, place, (signal) =>
-    source(place, signal),
-  );
+  const loadPage = listLoader(identity, place, async (query, signal) => {
+    const { jobs, next } = await read(
+      "v1/jobs",
+      { ...query, state: place.state },
+      signal,
+    );
+    return { items: /** @type {Job[]} */ (jobs), next };
+  });
   return {
     title: "Jobs",
     intervalMs: 2000,
     load: (signal) =>
-      Promise.all([loadPage(signal), orUnknown(loadJobTrouble(identity))]),
+      Promise.all([loadPage(signal), orUnknown(loadJobTrouble())]),
     render([page, trouble], moment) {
       const isSorted = !filter && place.after === "";
       const jobs = isSorted
@@ -90,25 +94,6 @@ export function jobsView(route, identity) {
         ageNote(page),
         pageLinks("jobs", place, page.next),
       ];
-    },
-  };
-}
-
-/**
- * @param {Place} place
- * @param {AbortSignal} signal
- */
-function source({ state }, signal) {
-  return {
-    /** @param {Record<string, string | number>} query */
-    async list(query) {
-      const { jobs, next } = await read("v1/jobs", { ...query, state }, signal);
-      return { items: /** @type {Job[]} */ (jobs), next };
-    },
-    /** @param {string} name */
-    async get(name) {
-      const job = await getJob(name, signal);
-      return job && (state === "" || stateOf(job) === state) ? job : null;
     },
   };
 }

@@ -1,17 +1,14 @@
-// The loading of lists and searches, within the key's scopes and at a bounded cost for the node.
+// The loading of lists and searches, at a bounded cost for the node.
 
-import { compareBytes, readableRanges } from "./access.js";
+import { mayReadUnder } from "./access.js";
 import { nodeTime } from "./api.js";
 import { cached } from "./cache.js";
-import { matches } from "./text.js";
 
 /** @import { Identity, Listing, Moment, Page, Place } from "./types.js" */
 
 /**
  * @template T
- * @typedef {object} Source
- * @property {(query: Record<string, string | number>) => Promise<Page<T>>} list
- * @property {(name: string) => Promise<T | null>} get
+ * @typedef {(query: Record<string, string | number>, signal: AbortSignal) => Promise<Page<T>>} Source
  */
 
 export const PAGE_SIZE = 50;
@@ -26,17 +23,20 @@ const STEP_KEEP_MS = 5000;
  * @template {{ name: string }} T
  * @param {Identity} identity
  * @param {Place} place
- * @param {(signal: AbortSignal) => Source<T>} sourceFor
+ * @param {Source<T>} source
  * @returns {(signal: AbortSignal) => Promise<Listing<T>>}
  */
-export function listLoader(identity, place, sourceFor) {
+export function listLoader(identity, place, source) {
   const load = async (/** @type {AbortSignal} */ signal) => {
-    const source = sourceFor(signal);
-    const page = await readablePage(identity, place, source);
-    if (page.isCut && place.q !== "" && place.q.startsWith(place.prefix)) {
+    const page = await loadPage(place, source, signal);
+    const mayBePrefix =
+      place.q !== "" &&
+      place.q.startsWith(place.prefix) &&
+      mayReadUnder(identity, place.q);
+    if (page.isCut && mayBePrefix) {
       // A prefix needs no scan. So a name that is typed from its start is found however many come before it.
       const rest = { ...place, q: "", prefix: place.q, after: page.next ?? "" };
-      page.items.push(...(await readablePage(identity, rest, source)).items);
+      page.items.push(...(await loadPage(rest, source, signal)).items);
     }
     return { ...page, time: nodeTime() };
   };
@@ -68,42 +68,25 @@ export function momentOf({ time, steps }, moment) {
 }
 
 /**
- * One page of what the key may read. The API refuses a prefix that is wider than a scope, so this goes through the
- * scopes in the order of their names.
- * @template {{ name: string }} T
- * @param {Identity} identity
+ * @template T
  * @param {Place} place
  * @param {Source<T>} source
+ * @param {AbortSignal} signal
  */
-async function readablePage(identity, { q, prefix, after }, source) {
+async function loadPage({ q, prefix, after }, source, signal) {
   /** @type {T[]} */
   const items = [];
-  let steps = 0;
-  const end = (/** @type {string | null} */ next) => ({
-    items,
-    next,
-    steps,
-    isCut: next !== null && q !== "" && items.length < PAGE_SIZE,
-  });
-  for (const { name, isPrefix } of readableRanges(identity, prefix)) {
-    const isBegun = isPrefix && after.startsWith(name);
-    if (!isBegun && compareBytes(name, after) <= 0) continue;
-    if (items.length === PAGE_SIZE) return end(items[PAGE_SIZE - 1].name);
-    if (!isPrefix) {
-      const item = matches(name, q) && (await source.get(name));
-      if (item) items.push(item);
-      continue;
-    }
-    for (let cursor = isBegun ? after : ""; ; steps += 1) {
-      const limit = PAGE_SIZE - items.length;
-      const query = { prefix: name, contains: q, after: cursor, limit };
-      const page = await source.list(query);
-      items.push(...page.items);
-      if (page.next === null) break;
-      if (q === "" || items.length === PAGE_SIZE || steps === STEPS_MAX)
-        return end(page.next);
-      cursor = page.next;
-    }
+  for (let steps = 0; ; steps += 1) {
+    const query = {
+      prefix,
+      contains: q,
+      after,
+      limit: PAGE_SIZE - items.length,
+    };
+    const { next, items: found } = await source(query, signal);
+    items.push(...found);
+    const isCut = next !== null && q !== "" && items.length < PAGE_SIZE;
+    if (!isCut || steps === STEPS_MAX) return { items, next, steps, isCut };
+    after = next;
   }
-  return end(null);
 }

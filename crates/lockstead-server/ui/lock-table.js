@@ -5,49 +5,45 @@ import { counted, duration, number } from "./format.js";
 import { labels, modeName, state, timeLeft, who } from "./holders.js";
 import { momentOf } from "./listing.js";
 import { read } from "./quorum.js";
-import { getLock } from "./reads.js";
 import { badge, detail, lockLink, none, table, when } from "./widgets.js";
 
-/** @import { Lock, Moment, Queue, Totals, Waiting } from "./types.js" */
+/** @import { Lock, Moment, Queue, Waiting } from "./types.js" */
 
-const COLUMNS = ["Lock", "State", "Holder", "Mode", "Acquired", "Time left"];
+const COLUMNS = [
+  "Lock",
+  "State",
+  "Holder",
+  "Mode",
+  "Acquired",
+  "Time left",
+  "Waiters",
+];
 const LABELS_MAX = 3;
 
-/** @param {AbortSignal} signal */
-export function lockSource(signal) {
-  return {
-    /** @param {Record<string, string | number>} query */
-    async list(query) {
-      const { locks, next } = await read("v1/locks/list", query, signal);
-      return { items: /** @type {Lock[]} */ (locks), next };
-    },
-    /** @param {string} name */
-    async get(name) {
-      const lock = await getLock(name, signal);
-      return lock.holder_count > 0 ? lock : null;
-    },
-  };
+/**
+ * @param {Record<string, string | number>} query
+ * @param {AbortSignal} signal
+ */
+export async function listLocks(query, signal) {
+  const { locks, next } = await read("v1/locks/list", query, signal);
+  return { items: /** @type {Lock[]} */ (locks), next };
 }
 
 /**
  * @param {{ lock: Lock, moment: Moment }[]} locks
- * @param {Totals | null} totals Without them, there is no column for the waiters.
+ * @param {Waiting | null} waiting
  */
-export function lockTable(locks, totals) {
-  const waiting = totals?.waiting ?? null;
+export function lockTable(locks, waiting) {
   const queues = new Map(waiting?.locks.map((queue) => [queue.name, queue]));
   const rows = locks.map(({ lock, moment }) => {
     const queue = queues.get(lock.name);
     return {
       key: lock.name,
       tone: queue ? "warn" : "",
-      cells: [
-        ...cells(lock, moment),
-        ...(totals ? [waiters(queue, waiting, moment)] : []),
-      ],
+      cells: [...cells(lock, moment), waiters(queue, waiting, moment)],
     };
   });
-  return table("Locks", totals ? [...COLUMNS, "Waiters"] : COLUMNS, rows);
+  return table("Locks", COLUMNS, rows);
 }
 
 /**

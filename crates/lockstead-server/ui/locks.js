@@ -1,10 +1,10 @@
 // The list of held locks. Those that are waited for come first.
 
-import { mayRead, readsAll } from "./access.js";
+import { mayRead } from "./access.js";
 import { h } from "./dom.js";
 import { counted, number } from "./format.js";
 import { listLoader, momentOf } from "./listing.js";
-import { lockSource, lockTable, longestWait } from "./lock-table.js";
+import { listLocks, lockTable, longestWait } from "./lock-table.js";
 import {
   ageNote,
   cutNotice,
@@ -38,7 +38,7 @@ const QUEUES_MAX = 200;
  * @returns {View<unknown>}
  */
 export function locksView(route, identity) {
-  const place = placeOf(route, readsAll(identity) ? ["waiting"] : []);
+  const place = placeOf(route, ["waiting"]);
   return place.state === "waiting"
     ? waitedForView(place, identity)
     : heldView(place, identity);
@@ -47,10 +47,10 @@ export function locksView(route, identity) {
 /**
  * @param {Place} place
  * @param {Identity} identity
- * @returns {View<{ page: Listing<Lock>, totals: Totals | null, first: Contended[] }>}
+ * @returns {View<{ page: Listing<Lock>, totals: Totals, first: Contended[] }>}
  */
 function heldView(place, identity) {
-  const loadPage = listLoader(identity, place, lockSource);
+  const loadPage = listLoader(identity, place, listLocks);
   const loadContended = contendedLoader();
   return {
     title: "Locks",
@@ -59,7 +59,7 @@ function heldView(place, identity) {
         loadPage(signal),
         loadTotals(identity),
       ]);
-      const queues = place.after === "" ? queuesAt(place, totals?.waiting) : [];
+      const queues = place.after === "" ? queuesAt(place, totals.waiting) : [];
       const first = await loadContended(queues.slice(0, FIRST_MAX), signal);
       return { page, totals, first };
     },
@@ -72,13 +72,13 @@ function heldView(place, identity) {
           .map((lock) => ({ lock, moment: momentOf(page, moment) })),
       ];
       return [
-        totals && summary(totals, place, moment),
+        summary(totals, place, moment),
         scopeNote(identity),
         prefixNote("locks", place),
         cutNotice("locks", place, page),
-        first.length > 0 && moreQueues(place, totals?.waiting),
+        first.length > 0 && moreQueues(place, totals.waiting),
         rows.length > 0
-          ? lockTable(rows, totals)
+          ? lockTable(rows, totals.waiting)
           : emptyPage(identity, place, page, "held locks", "-- sleep 60"),
         ageNote(page),
         place.q !== "" && elsewhere(place, identity),
@@ -91,20 +91,20 @@ function heldView(place, identity) {
 /**
  * @param {Place} place
  * @param {Identity} identity
- * @returns {View<Totals | null>}
+ * @returns {View<Totals>}
  */
 function waitedForView(place, identity) {
   return {
     title: "Locks",
     load: () => loadTotals(identity),
-    render: (totals, moment) =>
-      totals && [
-        summary(totals, place, moment),
-        prefixNote("locks", place),
-        totals.waiting
-          ? queueTable(totals.waiting, place, identity, moment)
-          : empty("The waiters are not known: the leader has not answered."),
-      ],
+    render: (totals, moment) => [
+      summary(totals, place, moment),
+      scopeNote(identity),
+      prefixNote("locks", place),
+      totals.waiting
+        ? queueTable(totals.waiting, place, identity, moment)
+        : empty("The waiters are not known: the leader has not answered."),
+    ],
   };
 }
 
@@ -157,6 +157,7 @@ function summary({ waiting, cluster }, place, moment) {
     href: href("locks", { ...place, state, after: "" }),
     isChosen: state === place.state,
   });
+  const all = { label: "All holds", ...filterBy("") };
   const waitedFor = {
     label: "Waited for",
     tone: "warn",
@@ -168,11 +169,9 @@ function summary({ waiting, cluster }, place, moment) {
   return [
     cluster && grantNotices(cluster),
     tiles([
-      countTile(
-        { label: "All holds", ...filterBy("") },
-        cluster && cluster.live_records,
-        moment,
-      ),
+      cluster === undefined
+        ? { ...all, value: none(), remark: "not counted for your key" }
+        : countTile(all, cluster && cluster.live_records, moment),
       countTile(waitedFor, waiting && waiting.locks_waited_for, moment),
       waiting && longest
         ? {

@@ -24,13 +24,9 @@ const UNKNOWN = { sign: "?", tone: "", words: "state not known" };
  * @param {AbortSignal} signal
  */
 export function startCounts(identity, signal) {
-  follow("jobs", signal, () => jobCount(identity));
-  if (readsAll(identity)) {
-    follow("locks", signal, lockCount);
-    follow("cluster", signal, nodeCount);
-  } else {
-    show("locks", { ...UNKNOWN, words: "your key can't count the waiters" });
-  }
+  follow("jobs", signal, jobCount);
+  follow("locks", signal, lockCount);
+  if (readsAll(identity)) follow("cluster", signal, nodeCount);
 }
 
 /**
@@ -65,9 +61,8 @@ function show(view, count) {
   );
 }
 
-/** @param {Identity} identity */
-async function jobCount(identity) {
-  const { overdue, failed } = (await loadJobTrouble(identity)).counts;
+async function jobCount() {
+  const { overdue, failed } = (await loadJobTrouble()).counts;
   const words = `${number(overdue)} overdue, ${number(failed)} failed`;
   return ifAny(overdue + failed, "bad", words);
 }

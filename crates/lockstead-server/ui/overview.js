@@ -5,12 +5,7 @@ import { counted, duration, number } from "./format.js";
 import { nameOf } from "./holders.js";
 import { cause, overdueBy, stateBadge } from "./job-state.js";
 import { listLoader, momentOf } from "./listing.js";
-import {
-  lockSource,
-  lockTable,
-  longestWait,
-  mainHolder,
-} from "./lock-table.js";
+import { listLocks, lockTable, longestWait, mainHolder } from "./lock-table.js";
 import { emptyPage, scopeNote } from "./paging.js";
 import { href } from "./routes.js";
 import { text } from "./text.js";
@@ -34,7 +29,7 @@ import {
 
 /** @import { Route } from "./routes.js" */
 /** @import { Cluster, Contended, Identity, Job, JobTrouble, Listing, Lock, Moment, Totals, View, Waiting } from "./types.js" */
-/** @typedef {{ page: Listing<Lock>, jobs: JobTrouble | null, totals: Totals | null, contended: Contended[] }} Data */
+/** @typedef {{ page: Listing<Lock>, jobs: JobTrouble | null, totals: Totals, contended: Contended[] }} Data */
 
 /** The most rows for each kind of trouble, so that one kind can't push another off the first screen. */
 const ROWS_MAX = 3;
@@ -50,25 +45,24 @@ const WAITED_FOR = href("locks", { state: "waiting" });
  * @returns {View<Data>}
  */
 export function overviewView(_route, identity) {
-  const loadPage = listLoader(identity, START, (signal) => {
-    const { list, get } = lockSource(signal);
-    return { list: (query) => list({ ...query, limit: LOCKS_MAX }), get };
-  });
+  const loadPage = listLoader(identity, START, (query, signal) =>
+    listLocks({ ...query, limit: LOCKS_MAX }, signal),
+  );
   const loadContended = contendedLoader();
   return {
     title: "Overview",
     async load(signal) {
       const [page, jobs, totals] = await Promise.all([
         loadPage(signal),
-        orUnknown(loadJobTrouble(identity)),
+        orUnknown(loadJobTrouble()),
         loadTotals(identity),
       ]);
-      const queues = totals?.waiting?.locks.slice(0, ROWS_MAX) ?? [];
+      const queues = totals.waiting?.locks.slice(0, ROWS_MAX) ?? [];
       const contended = await loadContended(queues, signal);
       return { page, jobs, totals, contended };
     },
     render: (data, moment) => [
-      data.totals?.cluster && grantNotices(data.totals.cluster),
+      data.totals.cluster && grantNotices(data.totals.cluster),
       summary(data, moment),
       scopeNote(identity),
       attention(data, moment),
@@ -88,15 +82,17 @@ function summary({ jobs, totals }, moment) {
     /** @type {string} */ href,
     /** @type {number | undefined} */ count,
   ) => countTile({ label, tone, href }, count ?? null, moment);
-  const waitedFor = totals?.waiting?.locks_waited_for;
-  const unhealthy = totals?.cluster
+  const waitedFor = totals.waiting?.locks_waited_for;
+  const unhealthy = totals.cluster
     ? unhealthyMembers(totals.cluster).length
     : undefined;
   return tiles([
     tile("Overdue jobs", "bad", OVERDUE, jobs?.counts.overdue),
     tile("Failed jobs", "bad", FAILED, jobs?.counts.failed),
-    totals && tile("Locks waited for", "warn", WAITED_FOR, waitedFor),
-    totals && tile("Unhealthy nodes", "bad", href("cluster"), unhealthy),
+    tile("Locks waited for", "warn", WAITED_FOR, waitedFor),
+    totals.cluster === undefined
+      ? null
+      : tile("Unhealthy nodes", "bad", href("cluster"), unhealthy),
   ]);
 }
 
@@ -106,7 +102,7 @@ function summary({ jobs, totals }, moment) {
  */
 function attention(data, moment) {
   const { jobs, totals, contended } = data;
-  const { waiting, cluster } = totals ?? {};
+  const { waiting, cluster } = totals;
   const jobRows = (/** @type {Job[]} */ some = []) =>
     some.slice(0, ROWS_MAX).map((job) => jobRow(job, moment));
   const rows = [
@@ -144,11 +140,11 @@ function attention(data, moment) {
  * @param {Moment} moment
  */
 function allClear({ jobs, totals }, { isCurrent }) {
-  const { hold_off_ms, founders, other_clusters } = totals?.cluster ?? {};
+  const { hold_off_ms, founders, other_clusters } = totals.cluster ?? {};
   const { overdue, failed } = jobs?.counts ?? {};
   const hasNotice = hold_off_ms || founders || other_clusters;
   if (!isCurrent || hasNotice || overdue || failed) return null;
-  return totals
+  return totals.cluster
     ? notice(
         "good",
         "Nothing needs attention.",
@@ -156,8 +152,8 @@ function allClear({ jobs, totals }, { isCurrent }) {
       )
     : notice(
         "",
-        "None of your jobs is overdue or has failed.",
-        "Your key does not allow the page to check the nodes or to count the waiters.",
+        "None of your jobs and locks needs attention.",
+        "Your key does not allow the page to check the nodes.",
       );
 }
 
@@ -170,7 +166,7 @@ function moreLinks({ jobs, totals }) {
   ) => count > ROWS_MAX && h("a", { href }, `All ${number(count)} ${things}`);
   const links = [
     link("overdue jobs", OVERDUE, jobs?.counts.overdue),
-    link("locks with waiters", WAITED_FOR, totals?.waiting?.locks_waited_for),
+    link("locks with waiters", WAITED_FOR, totals.waiting?.locks_waited_for),
     link("failed jobs", FAILED, jobs?.counts.failed),
   ];
   return links.some(Boolean) && h("p", { class: "links" }, links);
@@ -256,7 +252,7 @@ function heldLocks({ page, totals }, identity, moment) {
     .map((lock) => ({ lock, moment: momentOf(page, moment) }));
   const hasMore = page.next !== null || page.items.length > rows.length;
   return [
-    lockTable(rows, totals),
+    lockTable(rows, totals.waiting),
     hasMore && h("p", {}, h("a", { href: href("locks") }, "All held locks")),
   ];
 }

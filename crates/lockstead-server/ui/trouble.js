@@ -1,14 +1,13 @@
 // What is wrong in the cluster: overdue and failed jobs, locks with waiters, and unhealthy nodes. The navigation and
 // the views share these loads, so that the node gets each request once.
 
-import { readableRanges, readsAll } from "./access.js";
+import { readsAll } from "./access.js";
 import { nodeTime } from "./api.js";
 import { cached } from "./cache.js";
-import { stateOf } from "./job-state.js";
 import { read, readWithLeader } from "./quorum.js";
-import { getCluster, getJob, getLock } from "./reads.js";
+import { getCluster, getLock } from "./reads.js";
 
-/** @import { Cluster, Contended, Identity, Job, JobTrouble, Queue, Waiting } from "./types.js" */
+/** @import { Cluster, Contended, Identity, Job, JobTrouble, Queue, Totals, Waiting } from "./types.js" */
 
 const CLUSTER_KEEP_MS = 2000;
 const WAITING_KEEP_MS = 2000;
@@ -24,7 +23,7 @@ const JOBS_MAX = 10;
 export const loadCluster = cached(() => getCluster(), CLUSTER_KEEP_MS);
 
 /**
- * Only for a key that reads everything, and only with a quorum.
+ * The queues that the key may read. Only with a quorum.
  * @type {() => Promise<Waiting>}
  */
 export const loadWaiting = cached(async () => {
@@ -46,14 +45,13 @@ export function orUnknown(load) {
 }
 
 /**
- * The waiters and the cluster, each null if it is not known. A key that doesn't read everything gets neither.
  * @param {Identity} identity
+ * @returns {Promise<Totals>}
  */
 export async function loadTotals(identity) {
-  if (!readsAll(identity)) return null;
   const [waiting, cluster] = await Promise.all([
     orUnknown(loadWaiting()),
-    orUnknown(loadCluster()),
+    readsAll(identity) ? orUnknown(loadCluster()) : undefined,
   ]);
   return { waiting, cluster };
 }
@@ -104,34 +102,17 @@ export function unhealthyMembers({ members, unhealthy, node_id }) {
   });
 }
 
-/**
- * @param {Identity} identity
- * @returns {Promise<JobTrouble>}
- */
-async function jobTrouble(identity) {
-  const counts = { overdue: 0, failed: 0, running: 0, paused: 0, ok: 0 };
+/** @returns {Promise<JobTrouble>} */
+async function jobTrouble() {
+  const list = (/** @type {string} */ state) =>
+    read("v1/jobs", { state, limit: JOBS_MAX });
+  /** @type {{ counts: JobTrouble["counts"], jobs: Job[] }} */
+  const { counts, jobs } = await list("overdue");
   /** @type {Job[]} */
-  const jobs = [];
-  for (const { name, isPrefix } of readableRanges(identity, "")) {
-    if (!isPrefix) {
-      const job = await getJob(name);
-      if (job) counts[stateOf(job)] += 1;
-      if (job) jobs.push(job);
-      continue;
-    }
-    const list = (/** @type {string} */ state) =>
-      read("v1/jobs", { prefix: name, state, limit: JOBS_MAX });
-    const page = await list("overdue");
-    jobs.push(...page.jobs);
-    if (page.counts.failed > 0) jobs.push(...(await list("failed")).jobs);
-    for (const state of /** @type {(keyof typeof counts)[]} */ (
-      Object.keys(counts)
-    ))
-      counts[state] += page.counts[state];
-  }
+  const failed = counts.failed > 0 ? (await list("failed")).jobs : [];
   // A job whose state changed between the two requests is in both responses.
-  const unique = [...new Map(jobs.map((job) => [job.name, job])).values()];
-  const first = (/** @type {string} */ state) =>
-    unique.filter((job) => stateOf(job) === state).slice(0, JOBS_MAX);
-  return { counts, overdue: first("overdue"), failed: first("failed") };
+  const overdue = jobs.filter(
+    (job) => !failed.some(({ name }) => name === job.name),
+  );
+  return { counts, overdue, failed };
 }

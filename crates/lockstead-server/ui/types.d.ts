@@ -85,10 +85,11 @@ export interface Contended {
   time: number;
 }
 
-/** What only a key that reads everything gets. A part that could not be loaded is null. */
+/** A part that could not be loaded is null. */
 export interface Totals {
   waiting: Waiting | null;
-  cluster: Cluster | null;
+  /** Only for a key that reads everything. */
+  cluster?: Cluster | null;
 }
 
 export interface Run {
