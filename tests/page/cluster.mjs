@@ -131,6 +131,18 @@ export class Cluster {
     return this.call("/v1/locks/acquire", { name, ttl_ms: 600_000, ...fields });
   }
 
+  /** Begins a wait that lasts until the cluster stops. */
+  wait(name, fields) {
+    this.acquire(name, { wait_ms: 290_000, ...fields }).catch(() => {});
+  }
+
+  /** Each program takes its lock, and then waits for that of the next. */
+  async deadlock(programs) {
+    for (const [name, fields] of programs) await this.acquire(name, fields);
+    for (const [index, [, fields]] of programs.entries())
+      this.wait(programs[(index + 1) % programs.length][0], fields);
+  }
+
   release({ name, token }, fields) {
     return this.call("/v1/locks/release", { name, token, ...fields });
   }

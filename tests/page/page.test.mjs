@@ -60,7 +60,7 @@ test("a grant appears without a reload, and leaves the focus and the selection a
       "live/b",
       "web-3",
       "ticket=T-7",
-      /9 min \d+ s/,
+      /9\u00a0min\u00a0\d+\u00a0s/,
     ).waitFor();
     await link(page, "live/b").focus();
     await link(page, "live/b").selectText();
@@ -132,7 +132,7 @@ test("a break ends the hold that was shown, and never a later one", async () => 
     await button(page, "Break…").click();
     await reason.fill("it hangs");
     await page.keyboard.press("Enter");
-    await says(page, /is free in \d+ min/);
+    await says(page, /is free in \d+\smin/);
     await button(page, "Close").click();
     await row(page, "Holders", "second", "Broken", "it hangs").waitFor();
 
@@ -317,7 +317,11 @@ describe("losing a key or a node", { concurrency: true }, () => {
       assert.deepEqual(await names(page), ["deploy", "jobs/a", "jobs/b"]);
       assert.equal(await link(page, "Cluster").count(), 0);
       await says(page, "Your key does not allow the page to check the nodes");
+      await tile(page, "Locks waited for", "0$").waitFor();
 
+      await link(page, "Top").click();
+      await link(page, "Time held").click();
+      await row(page, "Top by lock", "deploy").waitFor();
       await link(page, "Jobs").click();
       await tile(page, "All jobs", "1$").waitFor();
       await link(page, "Activity").click();

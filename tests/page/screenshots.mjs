@@ -35,6 +35,10 @@ const by = (host, program, labels) => ({
 });
 
 await shoot("empty", "#/overview", "Nothing needs attention");
+await cluster.deadlock([
+  ["accounts/17", by("web-1", "billing.py", { pid: "311" })],
+  ["orders/4182", by("web-2", "checkout", { pid: "87" })],
+]);
 await fillHistory();
 await fillJobs();
 await fillLocks();
@@ -45,6 +49,8 @@ await shoot("lock", "#/lock?name=deploy/production", "This node knows");
 await shoot("break", null, "Break this hold?", (page) =>
   page.getByRole("button", { name: "Break…" }).click(),
 );
+await shoot("deadlock", "#/lock?name=accounts/17", "Who blocks whom");
+await shoot("top", "#/top", "Prefixes");
 await shoot("semaphore", "#/lock?name=video/encoders", "holders take");
 await shoot("jobs", "#/jobs", "jobs/report");
 await shoot("job", "#/job?name=sync/prices", "Recent runs");
@@ -177,20 +183,17 @@ async function fillLocks() {
       build: "https://ci.example/runs/4182",
     }),
   );
-  for (const user of ["mei", "ann"]) {
-    // These wait until the cluster stops.
-    cluster
-      .acquire("deploy/production", {
-        wait_ms: 300_000,
-        ...by("ci-4", "deploy.sh", { user }),
-      })
-      .catch(() => {});
-  }
+  for (const user of ["mei", "ann"])
+    cluster.wait("deploy/production", by("ci-4", "deploy.sh", { user }));
   await cluster.acquire("leader/scheduler", {
     ttl_ms: 120_000,
     owner: "scheduler-7d9f",
     ...by("k8s-node-3", "scheduler"),
   });
+  cluster.wait(
+    "leader/scheduler",
+    by("k8s-node-4", "scheduler", { standby: "true" }),
+  );
   for (const host of ["gpu-1", "gpu-2", "gpu-3"]) {
     await cluster.acquire("video/encoders", {
       ttl_ms: 900_000,

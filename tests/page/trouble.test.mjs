@@ -37,10 +37,20 @@ after(() => Promise.all([browser?.close(), cluster?.stop()]));
 
 const withPage = (route, ...rest) =>
   withTab(context, `${cluster.url()}/ui${route}`, ...rest);
-const by = (host) => ({ metadata: { host } });
+const by = (host, labels) => ({ metadata: { host, pid: "7", ...labels } });
 
 /** 10,000 locks and 500 jobs. Those in trouble have the last names, so that no first page has them by chance. */
 async function fill() {
+  // These come first, because a cycle has to last 5 s.
+  await cluster.acquire(
+    "zones/leader",
+    by("app-1", { standby: "true", exec: "9" }),
+  );
+  cluster.wait("zones/leader", by("app-2", { standby: "true" }));
+  await cluster.deadlock(
+    ["a", "b", "c"].map((id) => [`zones/${id}`, by(`pay-${id}`)]),
+  );
+
   const everySecond = { schedule: "* * * * * *", ...by("cron-7") };
   const sync = await cluster.acquire("zones/sync", everySecond);
   await cluster.release(sync, { result: "failed", exit_code: 3 });
@@ -60,14 +70,13 @@ async function fill() {
   );
   await cluster.batch(
     "acquire",
-    range(9999).map((id) => ({ name: `orders/${id}`, ttl_ms: 3_600_000 })),
+    range(9994).map((id) => ({ name: `orders/${id}`, ttl_ms: 3_600_000 })),
   );
 
   await cluster.acquire("warehouse/Stock", by("web-9"));
-  // This one waits until the cluster stops.
-  cluster
-    .acquire("warehouse/Stock", { wait_ms: 290_000, ...by("web-4") })
-    .catch(() => {});
+  await cluster.acquire("warehouse/Order", by("web-4"));
+  cluster.wait("warehouse/Stock", by("web-4"));
+  for (const id of range(20)) cluster.wait("warehouse/Order", by(`shop-${id}`));
 }
 
 async function assertOnFirstScreen(locator) {
@@ -79,7 +88,12 @@ test("trouble is on the first screen, and its cause is one click away", () =>
   withPage("", async (page) => {
     await assertOnFirstScreen(row(page, "Trouble", "zones/sync", "Overdue"));
     await assertOnFirstScreen(row(page, "Trouble", "zones/bill", "timed out"));
-    await assertOnFirstScreen(row(page, "Trouble", "warehouse/Stock", "web-9"));
+    const stuck = /Order.*in the end by web-9 \(pid 7\), .* warehouse\/Stock/;
+    await assertOnFirstScreen(row(page, "Trouble", stuck));
+    const step = "pay-b (pid 7) holds zones/b and waits for zones/c";
+    await assertOnFirstScreen(row(page, "Trouble", "Possible deadlock", step));
+    const order = /^zones\/[abc] zones\/sync zones\/bill( warehouse\/\w+){2}$/;
+    assert.match((await names(page, "Trouble")).join(" "), order);
     assert.match(await page.getByRole("banner").innerText(), /prod-eu/);
     await assertAccessible(page);
 
@@ -89,7 +103,7 @@ test("trouble is on the first screen, and its cause is one click away", () =>
     await row(page, "Runs", "Failed", "cron-7", /:\d\d GMT\+9/).waitFor();
     assert.equal(await page.locator(".timeline rect.bad").count(), 1);
     await link(page, "Jobs (1 overdue, 1 failed)").waitFor();
-    await link(page, "Locks (1 waited for)").waitFor();
+    await link(page, "Locks (1 possible deadlock)").waitFor();
     await assertAccessible(page);
 
     await link(page, "The lock's history").click();
@@ -97,7 +111,7 @@ test("trouble is on the first screen, and its cause is one click away", () =>
     await says(page, "This job is overdue");
 
     await link(page, "Overview").click();
-    await link(page, "warehouse/Stock").click();
+    await link(page, "warehouse/Stock").first().click();
     await row(page, "Holders", "web-9").waitFor();
     await row(page, "Waiters", "web-4").waitFor();
     await assertAccessible(page);
@@ -105,6 +119,57 @@ test("trouble is on the first screen, and its cause is one click away", () =>
     assert.match(await page.getByRole("dialog").innerText(), /prod-eu/);
     await assertAccessible(page);
   }));
+
+test("a lock shows its chain, its standbys and its waits", async () => {
+  const first = await cluster.acquire("turns");
+  const second = cluster.acquire("turns", { wait_ms: 120_000 });
+  await withPage("#/lock?name=zones/a", async (page) => {
+    await row(page, "Chain", /pay-c.*zones\/c.*zones\/a/).waitFor();
+    await row(page, "Holders", "No end").waitFor();
+    await assertAccessible(page);
+
+    await go(page, "#/lock?name=zones/leader");
+    await row(page, "Waiters", "app-2", "Standby").waitFor();
+    assert.equal(await page.locator("td .label").count(), 0);
+    await link(page, "All locks of this host").click();
+    await link(page, "zones/leader").waitFor();
+    assert.deepEqual(await names(page), ["zones/leader"]);
+
+    await cluster.release(first);
+    await cluster.release(await second, { result: "failed", exit_code: 3 });
+    await go(page, "#/lock?name=turns");
+    await row(page, "History", "exit code 3", /\d\sm?s.*\d\sm?s$/).waitFor();
+    assert.equal(await page.locator(".timeline line.wait").count(), 1);
+  });
+});
+
+test("the top is sorted and narrowed, and says if the leader is too old", () =>
+  withPage(
+    "",
+    async (page) => {
+      await tile(page, "Hottest lock", ".*warehouse/Order").waitFor();
+      await link(page, "Top").click();
+      await link(page, "warehouse/*").click();
+      await says(page, "Only names that begin with");
+      assert.deepEqual(await names(page, "Top by lock"), [
+        "warehouse/Order",
+        "warehouse/Stock",
+      ]);
+      await assertAccessible(page);
+      await assert.rejects(cluster.acquire("warehouse/Stock"));
+      await link(page, "Refusals").click();
+      await link(page, "warehouse/Order").waitFor({ state: "detached" });
+      assert.deepEqual(await names(page, "Top by lock"), ["warehouse/Stock"]);
+
+      const json = { error: { code: "needs_upgrade", message: "" } };
+      await page.route(/locks\/top/, (route) =>
+        route.fulfill({ status: 409, json }),
+      );
+      await link(page, "Hour").click();
+      await says(page, "The leader is too old");
+    },
+    /status of 409/,
+  ));
 
 test("lists lead with trouble, and their filters and searches are in the URL", () =>
   withPage("#/jobs", async (page) => {
@@ -123,15 +188,15 @@ test("lists lead with trouble, and their filters and searches are in the URL", (
 
     await go(page, "#/locks");
     await tile(page, "All holds", "10,000").waitFor();
-    const locks = ["warehouse/Stock", "orders/1000"];
-    assert.deepEqual((await names(page)).slice(0, 2), locks);
+    const locks = /^(zones\/[abc] ){3}(warehouse\/\w+ ){2}orders\/1000 /;
+    assert.match((await names(page)).join(" "), locks);
     await page.getByRole("searchbox").fill("S/9999");
     await link(page, "orders/9999").waitFor();
     assert.deepEqual(await names(page), ["orders/9999"]);
     await assertAccessible(page);
     await page.getByRole("searchbox").fill("stock");
     await link(page, "warehouse/Stock").waitFor();
-    await tile(page, "Waited for", 1).click();
+    await tile(page, "Waited for", 5).click();
     await row(page, "Queues", "warehouse/Stock").waitFor();
     await assertAccessible(page);
   }));

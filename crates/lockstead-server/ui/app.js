@@ -22,6 +22,7 @@ import { currentRoute } from "./routes.js";
 import { showSearch, startSearch } from "./search.js";
 import { askForKey, signOut } from "./sign-in.js";
 import { escaped, text } from "./text.js";
+import { topView } from "./top.js";
 
 /** @import { Route } from "./routes.js" */
 /** @import { Identity, View } from "./types.js" */
@@ -34,6 +35,7 @@ const VIEWS = {
   jobs: jobsView,
   job: jobView,
   activity: activityView,
+  top: topView,
   cluster: clusterView,
 };
 /**

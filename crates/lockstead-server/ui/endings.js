@@ -33,13 +33,15 @@ export function ending(why) {
  * The caption of a figure whose bars have these endings.
  * @param {string[]} endings
  * @param {string} remark
+ * @param {Node[]} [others] Entries for what is not a bar.
  */
-export function legend(endings, remark) {
+export function legend(endings, remark, others) {
   const styles = [...new Set(endings)].sort().map(styleOf);
   return h(
     "figcaption",
     { class: "legend" },
     styles.map(({ label, tone }) => h("span", { class: tone }, label)),
+    others,
     h("p", { class: "muted" }, remark),
   );
 }

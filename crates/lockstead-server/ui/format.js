@@ -42,12 +42,12 @@ export function counted(count, noun) {
  */
 export function duration(ms) {
   const index = UNITS.findIndex(([, size]) => ms >= size);
-  if (index < 0) return "0 s";
+  if (index < 0) return unbroken("0 s");
   const [unit, size] = UNITS[index];
   const whole = `${Math.floor(ms / size)} ${unit}`;
   const smaller = UNITS[index + 1];
   const rest = smaller ? Math.floor((ms % size) / smaller[1]) : 0;
-  return rest > 0 ? `${whole} ${rest} ${smaller[0]}` : whole;
+  return unbroken(rest > 0 ? `${whole} ${rest} ${smaller[0]}` : whole);
 }
 
 /**
@@ -55,8 +55,8 @@ export function duration(ms) {
  * @param {number} ms
  */
 export function exactDuration(ms) {
-  if (Math.abs(ms) < 1000) return `${rounded(ms)} ms`;
-  return ms < 10_000 ? `${rounded(ms / 1000)} s` : duration(ms);
+  if (Math.abs(ms) < 1000) return unbroken(`${rounded(ms)} ms`);
+  return ms < 10_000 ? unbroken(`${rounded(ms / 1000)} s`) : duration(ms);
 }
 
 /**
@@ -65,9 +65,9 @@ export function exactDuration(ms) {
  */
 export function relative(time, now) {
   if (Math.abs(time - now) < 1000) return "now";
-  return time < now
-    ? `${duration(now - time)} ago`
-    : `in ${duration(time - now)}`;
+  return unbroken(
+    time < now ? `${duration(now - time)} ago` : `in ${duration(time - now)}`,
+  );
 }
 
 /**
@@ -126,6 +126,14 @@ export function dateTimeIn(time, timeZone) {
   } catch {
     return null;
   }
+}
+
+/**
+ * No-break spaces keep a duration on one line.
+ * @param {string} words
+ */
+function unbroken(words) {
+  return words.replaceAll(" ", "\u00a0");
 }
 
 /** @param {number} value */

@@ -4,7 +4,16 @@ import { mayAdminister } from "./access.js";
 import { openBreakDialog } from "./break.js";
 import { h } from "./dom.js";
 import { counted, duration, number } from "./format.js";
-import { allLabels, labels, state, terms, timeLeft, who } from "./holders.js";
+import {
+  allLabels,
+  isStandby,
+  labels,
+  state,
+  terms,
+  timeLeft,
+  who,
+} from "./holders.js";
+import { href } from "./routes.js";
 import { text } from "./text.js";
 import { badge, detail, empty, section, table, when } from "./widgets.js";
 
@@ -18,7 +27,7 @@ const WAITERS_MAX = 100;
  * @param {Moment} moment
  */
 export function holderTable(
-  { name, holders, holder_count, permits_taken },
+  { name, holders, holder_count, permits_taken, waiters, chain },
   identity,
   moment,
 ) {
@@ -42,7 +51,7 @@ export function holderTable(
   const rows = holders.map((holder) => ({
     key: holder.fence,
     cells: [
-      [who(holder), allLabels(holder)],
+      [who(holder), allLabels(holder), hostLink(holder)],
       [
         state(holder),
         holder.cooldown?.reason && detail(text(holder.cooldown.reason)),
@@ -50,7 +59,7 @@ export function holderTable(
       terms(holder, name),
       h("code", {}, String(holder.fence)),
       when(holder.acquired_at, moment.now),
-      timeLeft(holder, moment),
+      timeLeft(holder, moment, waiters.every(isStandby) ? null : chain),
       ...(hasActions ? [breakButton(holder)] : []),
     ],
   }));
@@ -76,6 +85,20 @@ export function holderTable(
   ];
 }
 
+/** @param {Holder} holder */
+function hostLink({ metadata: { host } }) {
+  return (
+    host &&
+    detail(
+      h(
+        "a",
+        { href: href("locks", { label: `host=${host}` }) },
+        "All locks of this host",
+      ),
+    )
+  );
+}
+
 /**
  * @param {LockDetails} lock
  * @param {Moment} moment
@@ -93,7 +116,10 @@ export function waiterSection({ name, waiters }, { ageMs, isStale }) {
       String(index + 1),
       [who(waiter), labels(waiter)],
       terms(waiter, name, waiter.any_of),
-      duration(waiter.waiting_ms + ageMs),
+      [
+        duration(waiter.waiting_ms + ageMs),
+        isStandby(waiter) && [" ", badge("Standby")],
+      ],
     ],
   }));
   return section(

@@ -6,25 +6,35 @@ import { counted, duration, number } from "./format.js";
 import { linkedText, text } from "./text.js";
 import { badge, detail, lockLink } from "./widgets.js";
 
-/** @import { Holder, Moment, Party, PastHold } from "./types.js" */
+/** @import { Client, Holder, Link, Moment, Party, PastHold } from "./types.js" */
 
 /** The labels that clients set by themselves, and that `who` shows. */
 const STANDARD_LABELS = ["host", "program", "user", "pid"];
 /** The node keeps what another protocol needs in labels with this prefix. */
 const INTERNAL_PREFIX = "lockstead.";
+/** The labels that clients set for the node, and not for people. With another value, such a label is a user's own. */
+const MARKS = /^(standby=true|exec=[\d: ]+)$/;
 /** @type {Record<string, string | undefined>} */
 const PROTOCOLS = { redis: "Redis client", terraform: "Terraform" };
 
 /**
  * The best short name of a party.
- * @param {Party} party
+ * @param {Client} party
  */
 export function nameOf({ owner, metadata, key, via }) {
   const protocol = PROTOCOLS[via ?? ""] ?? "";
   return owner || metadata.host || (key ? `key ${key}` : protocol);
 }
 
-/** @param {Party} party */
+/**
+ * Whether a waiter only waits to take over. The label stays on its hold, and then describes the wait before it.
+ * @param {Party} party
+ */
+export function isStandby({ metadata }) {
+  return metadata.standby === "true";
+}
+
+/** @param {Client} party */
 export function who(party) {
   const { host, program, user, pid, client } = party.metadata;
   const protocol = PROTOCOLS[party.via ?? ""];
@@ -69,7 +79,9 @@ export function allLabels(party) {
 /** @param {Party} party */
 function otherLabels({ metadata, via }) {
   const shown = [...STANDARD_LABELS, ...(via === "redis" ? ["client"] : [])];
-  return Object.entries(metadata).filter(([name]) => !shown.includes(name));
+  return Object.entries(metadata).filter(
+    ([name, value]) => !shown.includes(name) && !MARKS.test(`${name}=${value}`),
+  );
 }
 
 /**
@@ -132,12 +144,22 @@ export function state({ cooldown, done }) {
 /**
  * @param {Holder} holder
  * @param {Moment} moment
+ * @param {Link[] | null} chain What blocks the lock's waiters, or null if it has none but standbys.
  */
-export function timeLeft(holder, { ageMs }) {
-  return [
-    duration(holder.expires_in_ms - ageMs),
-    holder.cooldown ? detail("cooldown") : holder.done && detail("kept"),
-  ];
+export function timeLeft(holder, { ageMs }, chain) {
+  const left = duration(holder.expires_in_ms - ageMs);
+  if (holder.cooldown) return [left, detail("cooldown")];
+  if (holder.done) return [left, detail("kept")];
+  // A countdown would promise an end that doesn't come.
+  const isStuck =
+    chain?.some((link) => link.possible_deadlock) &&
+    chain.some((link) => link.fence === holder.fence);
+  if (isStuck)
+    return [
+      h("strong", { class: "error" }, "No end"),
+      detail("while it renews"),
+    ];
+  return [left, chain && detail("unless renewed")];
 }
 
 /**

@@ -1,6 +1,7 @@
 // One job: what is wrong with it, its schedule, who holds its lock, and its recent runs.
 
 import { mayAdminister, mayRead } from "./access.js";
+import { chainNotice, chainSection } from "./chains.js";
 import { h } from "./dom.js";
 import { dateTime, dateTimeIn, duration, relative } from "./format.js";
 import { holderTable, waiterSection } from "./hold-tables.js";
@@ -50,7 +51,9 @@ export function jobView({ query }, identity) {
       const runs = runsOf(job, history.holds, moment.now);
       return [
         status(job, identity, moment.now),
+        chainNotice(lock, moment),
         summary(job, moment.now),
+        chainSection(lock, moment),
         lock.holders.length > 0 &&
           section("Holder", holderTable(lock, identity, moment)),
         lock.holders.length + lock.waiters.length > 0 &&

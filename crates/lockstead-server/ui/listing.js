@@ -41,7 +41,7 @@ export function listLoader(identity, place, source) {
     return { ...page, time: nodeTime() };
   };
   return cached(load, (listing) =>
-    keepMs(listing, place.q === "" ? 0 : SEARCH_KEEP_MS),
+    keepMs(listing, place.q + place.label === "" ? 0 : SEARCH_KEEP_MS),
   );
 }
 
@@ -73,19 +73,20 @@ export function momentOf({ time, steps }, moment) {
  * @param {Source<T>} source
  * @param {AbortSignal} signal
  */
-async function loadPage({ q, prefix, after }, source, signal) {
+async function loadPage({ q, prefix, label, after }, source, signal) {
   /** @type {T[]} */
   const items = [];
   for (let steps = 0; ; steps += 1) {
     const query = {
       prefix,
       contains: q,
+      label,
       after,
       limit: PAGE_SIZE - items.length,
     };
     const { next, items: found } = await source(query, signal);
     items.push(...found);
-    const isCut = next !== null && q !== "" && items.length < PAGE_SIZE;
+    const isCut = next !== null && q + label !== "" && items.length < PAGE_SIZE;
     if (!isCut || steps === STEPS_MAX) return { items, next, steps, isCut };
     after = next;
   }

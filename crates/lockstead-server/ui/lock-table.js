@@ -1,9 +1,10 @@
 // The table of held locks, and the reads that fill it.
 
+import { deadlockBadge, isCycle } from "./chains.js";
 import { h } from "./dom.js";
-import { counted, duration, number } from "./format.js";
+import { counted, number } from "./format.js";
 import { labels, modeName, state, timeLeft, who } from "./holders.js";
-import { momentOf } from "./listing.js";
+import { longestWait, standbyCount, toneOf, waiterCount } from "./queues.js";
 import { read } from "./quorum.js";
 import { badge, detail, lockLink, none, table, when } from "./widgets.js";
 
@@ -39,20 +40,11 @@ export function lockTable(locks, waiting) {
     const queue = queues.get(lock.name);
     return {
       key: lock.name,
-      tone: queue ? "warn" : "",
-      cells: [...cells(lock, moment), waiters(queue, waiting, moment)],
+      tone: queue && toneOf(queue),
+      cells: [...cells(lock, queue, moment), waiters(queue, waiting, moment)],
     };
   });
   return table("Locks", COLUMNS, rows);
-}
-
-/**
- * @param {Queue} queue
- * @param {Waiting} waiting
- * @param {Moment} moment
- */
-export function longestWait(queue, waiting, moment) {
-  return duration(queue.longest_wait_ms + momentOf(waiting, moment).ageMs);
 }
 
 /**
@@ -65,16 +57,20 @@ export function mainHolder({ holders }) {
 
 /**
  * @param {Lock} lock
+ * @param {Queue | undefined} queue
  * @param {Moment} moment
  */
-function cells(lock, moment) {
+function cells(lock, queue, moment) {
   const holder = mainHolder(lock);
+  const name = [
+    lockLink(lock.name),
+    queue && isCycle(queue.chain) && h("div", {}, deadlockBadge()),
+  ];
   // A free lock has waiters if they also need another lock, or during a hold-off.
-  if (!holder)
-    return [lockLink(lock.name), badge("Free"), none(), none(), none(), none()];
+  if (!holder) return [name, badge("Free"), none(), none(), none(), none()];
   const limit = holder.limit ?? 0;
   return [
-    lockLink(lock.name),
+    name,
     state(holder),
     [who(holder), labels(holder, LABELS_MAX)],
     [
@@ -86,7 +82,11 @@ function cells(lock, moment) {
         detail(`with ${counted(holder.names.length - 1, "other lock")}`),
     ],
     when(holder.acquired_at, moment.now),
-    timeLeft(holder, moment),
+    timeLeft(
+      holder,
+      moment,
+      queue && waiterCount(queue) > 0 ? queue.chain : null,
+    ),
   ];
 }
 
@@ -98,8 +98,11 @@ function cells(lock, moment) {
 function waiters(queue, waiting, moment) {
   if (queue && waiting)
     return [
-      badge(number(queue.waiting), "warn"),
-      detail(`for ${longestWait(queue, waiting, moment)}`),
+      waiterCount(queue) > 0 && [
+        badge(number(waiterCount(queue)), toneOf(queue)),
+        detail(`for ${longestWait(queue, waiting, moment)}`),
+      ],
+      detail(standbyCount(queue)),
     ];
   if (waiting && waiting.locks.length >= waiting.locks_waited_for)
     return none();

@@ -1,7 +1,8 @@
-// One lock: its holders, its waiters and its past holds.
+// One lock: its holders, its waiters, what blocks them, and its past holds.
 
 import { mayRead } from "./access.js";
 import { cached } from "./cache.js";
+import { chainNotice, chainSection } from "./chains.js";
 import { h } from "./dom.js";
 import { dateTime, exactDuration, number } from "./format.js";
 import { holderTable, waiterSection } from "./hold-tables.js";
@@ -11,7 +12,7 @@ import { read } from "./quorum.js";
 import { getJob, getLock } from "./reads.js";
 import { href } from "./routes.js";
 import { timeline } from "./timeline.js";
-import { detail, empty, section, table } from "./widgets.js";
+import { detail, empty, none, section, table } from "./widgets.js";
 
 /** @import { Route } from "./routes.js" */
 /** @import { Identity, Job, LockDetails, LockHistory, View } from "./types.js" */
@@ -47,12 +48,14 @@ export function lockView({ query }, identity) {
       if (!data) return empty("Your key does not allow you to see this lock.");
       const { lock, history, job } = data;
       return [
+        chainNotice(lock, moment),
         job && jobNote(job, moment.now),
+        chainSection(lock, moment),
         section("Holders", holderTable(lock, identity, moment)),
         waiterSection(lock, moment),
         section(
           "History",
-          timeline(lock.holders, history.holds, moment.now),
+          timeline(lock, history.holds, moment),
           pastHolds(name, history),
           historyNote(name, history, limit),
         ),
@@ -94,12 +97,13 @@ function pastHolds(name, { holds }) {
         { datetime: hold.acquired_at },
         dateTime(Date.parse(hold.acquired_at)),
       ),
+      hold.waited_ms > 0 ? exactDuration(hold.waited_ms) : none(),
       exactDuration(hold.held_ms),
     ],
   }));
   return table(
     "History",
-    ["Holder", "Ended", "Mode", "Fence", "Acquired", "Held for"],
+    ["Holder", "Ended", "Mode", "Fence", "Acquired", "Waited", "Held for"],
     rows,
   );
 }

@@ -1,18 +1,29 @@
 // The list of held locks. Those that are waited for come first.
 
 import { mayRead } from "./access.js";
+import { chainEnd, cycleLines, deadlockBadge, isCycle } from "./chains.js";
 import { h } from "./dom.js";
 import { counted, number } from "./format.js";
 import { listLoader, momentOf } from "./listing.js";
-import { listLocks, lockTable, longestWait } from "./lock-table.js";
+import { listLocks, lockTable } from "./lock-table.js";
 import {
   ageNote,
   cutNotice,
   emptyPage,
   pageLinks,
   prefixNote,
+  quoted,
   scopeNote,
 } from "./paging.js";
+import {
+  busyCount,
+  busyQueues,
+  highest,
+  longestWait,
+  standbyCount,
+  toneOf,
+  waiterCount,
+} from "./queues.js";
 import { href, isAt, placeOf } from "./routes.js";
 import { countTile, tiles, unknownTile } from "./tiles.js";
 import { contendedLoader, loadTotals } from "./trouble.js";
@@ -26,7 +37,7 @@ import {
 } from "./widgets.js";
 
 /** @import { Route } from "./routes.js" */
-/** @import { Contended, Identity, Listing, Lock, Moment, Place, Totals, View, Waiting } from "./types.js" */
+/** @import { Contended, Identity, Listing, Lock, Moment, Place, Queue, Totals, View, Waiting } from "./types.js" */
 
 /** The most locks that are moved to the top of the first page. Each costs a request. */
 const FIRST_MAX = 5;
@@ -40,7 +51,7 @@ const QUEUES_MAX = 200;
 export function locksView(route, identity) {
   const place = placeOf(route, ["waiting"]);
   return place.state === "waiting"
-    ? waitedForView(place, identity)
+    ? waitedForView({ ...place, label: "" }, identity)
     : heldView(place, identity);
 }
 
@@ -59,7 +70,10 @@ function heldView(place, identity) {
         loadPage(signal),
         loadTotals(identity),
       ]);
-      const queues = place.after === "" ? queuesAt(place, totals.waiting) : [];
+      const queues =
+        place.after + place.label === ""
+          ? queuesAt(place, busyQueues(totals.waiting))
+          : [];
       const first = await loadContended(queues.slice(0, FIRST_MAX), signal);
       return { page, totals, first };
     },
@@ -75,6 +89,7 @@ function heldView(place, identity) {
         summary(totals, place, moment),
         scopeNote(identity),
         prefixNote("locks", place),
+        labelNote(place),
         cutNotice("locks", place, page),
         first.length > 0 && moreQueues(place, totals.waiting),
         rows.length > 0
@@ -115,23 +130,29 @@ function waitedForView(place, identity) {
  * @param {Moment} moment
  */
 function queueTable(waiting, place, identity, moment) {
-  const queues = queuesAt(place, waiting);
+  const queues = queuesAt(place, waiting.locks);
   const rows = queues.slice(0, QUEUES_MAX).map((queue) => ({
     key: queue.name,
-    tone: "warn",
+    tone: toneOf(queue),
     cells: [
       lockLink(queue.name),
-      number(queue.waiting),
-      longestWait(queue, waiting, moment),
+      [
+        waiterCount(queue) > 0 && number(waiterCount(queue)),
+        detail(standbyCount(queue)),
+      ],
+      waiterCount(queue) > 0 ? longestWait(queue, waiting, moment) : none(),
+      isCycle(queue.chain)
+        ? [deadlockBadge(), cycleLines(queue.chain, 1)]
+        : (chainEnd(queue.chain, momentOf(waiting, moment).ageMs) ?? none()),
     ],
   }));
   const isCut = waiting.locks.length < waiting.locks_waited_for;
   return [
     rows.length > 0
-      ? table("Queues", ["Lock", "Waiters", "Longest wait"], rows)
+      ? table("Queues", ["Lock", "Waiters", "Longest wait", "Cause"], rows)
       : emptyPage(identity, place, { isCut }, "locks with waiters"),
     queues.length > rows.length &&
-      detail(`Only the ${QUEUES_MAX} longest waits are shown.`),
+      detail(`Only the first ${QUEUES_MAX} are shown.`),
     isCut &&
       detail(
         `The page knows only the ${number(waiting.locks.length)} locks with the longest waits and queues.`,
@@ -141,10 +162,25 @@ function queueTable(waiting, place, identity, moment) {
 
 /**
  * @param {Place} place
- * @param {Waiting | null} [waiting]
+ * @param {Queue[]} queues
  */
-function queuesAt(place, waiting) {
-  return waiting?.locks.filter(({ name }) => isAt(place, name)) ?? [];
+function queuesAt(place, queues) {
+  return queues.filter(({ name }) => isAt(place, name));
+}
+
+/** @param {Place} place */
+function labelNote(place) {
+  if (place.label === "") return null;
+  return h(
+    "p",
+    { class: "muted", "data-key": "label" },
+    ["Only holders with the label ", quoted(place.label), " are shown. "],
+    h(
+      "a",
+      { href: href("locks", { ...place, label: "", after: "" }) },
+      "Show all",
+    ),
+  );
 }
 
 /**
@@ -154,17 +190,28 @@ function queuesAt(place, waiting) {
  */
 function summary({ waiting, cluster }, place, moment) {
   const filterBy = (/** @type {string} */ state) => ({
-    href: href("locks", { ...place, state, after: "" }),
+    href: href("locks", { ...place, state, label: "", after: "" }),
     isChosen: state === place.state,
   });
   const all = { label: "All holds", ...filterBy("") };
   const waitedFor = {
     label: "Waited for",
     tone: "warn",
-    remark: waiting?.waiting ? `by ${counted(waiting.waiting, "waiter")}` : "",
+    remark:
+      waiting &&
+      [
+        waiterCount(waiting) > 0 &&
+          `by ${counted(waiterCount(waiting), "waiter")}`,
+        waiting.standbys > 0 && `not counting ${standbyCount(waiting)}`,
+      ]
+        .filter(Boolean)
+        .join(", "),
     ...filterBy("waiting"),
   };
-  const [longest] = waiting?.locks ?? [];
+  const longest = highest(
+    busyQueues(waiting),
+    (queue) => queue.longest_wait_ms,
+  );
   const label = "Longest wait";
   return [
     cluster && grantNotices(cluster),
@@ -172,7 +219,7 @@ function summary({ waiting, cluster }, place, moment) {
       cluster === undefined
         ? { ...all, value: none(), remark: "not counted for your key" }
         : countTile(all, cluster && cluster.live_records, moment),
-      countTile(waitedFor, waiting && waiting.locks_waited_for, moment),
+      countTile(waitedFor, waiting && busyCount(waiting), moment),
       waiting && longest
         ? {
             label,
@@ -188,15 +235,15 @@ function summary({ waiting, cluster }, place, moment) {
 
 /**
  * @param {Place} place
- * @param {Waiting | null} [waiting]
+ * @param {Waiting | null} waiting
  */
 function moreQueues(place, waiting) {
-  if (queuesAt(place, waiting).length <= FIRST_MAX) return null;
+  if (queuesAt(place, busyQueues(waiting)).length <= FIRST_MAX) return null;
   const all = href("locks", { ...place, state: "waiting" });
   return h(
     "p",
     { class: "muted links", "data-key": "more" },
-    `The ${FIRST_MAX} longest waits come first.`,
+    `Only ${FIRST_MAX} locks with waiters come first.`,
     h("a", { href: all }, "Show all locks with waiters"),
   );
 }
@@ -214,6 +261,10 @@ function elsewhere({ q }, identity) {
     h("a", { href: href("activity", { q }) }, "recent activity"),
     " or ",
     h("a", { href: href("jobs", { q }) }, "jobs"),
+    q.includes("=") && [
+      ", list the ",
+      h("a", { href: href("locks", { label: q }) }, "holders with this label"),
+    ],
     mayRead(identity, q) && [", or open the lock named ", lockLink(q)],
     ".",
   );

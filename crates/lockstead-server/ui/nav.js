@@ -4,6 +4,7 @@ import { readsAll } from "./access.js";
 import { byId, h, patch } from "./dom.js";
 import { counted, number } from "./format.js";
 import { poll } from "./poll.js";
+import { busyCount } from "./queues.js";
 import { hasQuorum } from "./quorum.js";
 import {
   loadCluster,
@@ -68,8 +69,12 @@ async function jobCount() {
 }
 
 async function lockCount() {
-  const count = (await loadWaiting()).locks_waited_for;
-  return ifAny(count, "warn", `${number(count)} waited for`);
+  const waiting = await loadWaiting();
+  const [deadlocks, count] = [waiting.possible_deadlocks, busyCount(waiting)];
+  return (
+    ifAny(deadlocks, "bad", counted(deadlocks, "possible deadlock")) ??
+    ifAny(count, "warn", `${number(count)} waited for`)
+  );
 }
 
 async function nodeCount() {

@@ -43,7 +43,7 @@ export function pageLinks(view, place, next) {
 export function cutNotice(view, place, { isCut, next }) {
   if (!isCut || next === null) return null;
   const isByName = view !== "activity";
-  const byPrefix = href(view, { state: place.state, prefix: place.q });
+  const byPrefix = href(view, { ...place, q: "", prefix: place.q, after: "" });
   return notice(
     "warn",
     "The search is not complete.",
@@ -54,7 +54,8 @@ export function cutNotice(view, place, { isCut, next }) {
       "div",
       { class: "buttons" },
       onward("Search further", view, place, next),
-      button(["Only names that begin with ", quoted(place.q)], byPrefix),
+      place.q !== "" &&
+        button(["Only names that begin with ", quoted(place.q)], byPrefix),
     ),
   );
 }
@@ -83,6 +84,7 @@ export function ageNote(listing) {
 export function emptyPage(identity, place, { isCut }, things, execArguments) {
   if (isCut) return empty("Nothing was found so far.");
   if (place.after !== "") return empty(`There are no more ${things}.`);
+  if (place.label !== "") return empty(`No ${things} match.`);
   if (place.q !== "")
     return empty([`No ${things} have `, quoted(place.q), " in their name."]);
   if (place.prefix !== "")

@@ -14,7 +14,7 @@ import { noteNoQuorum, read } from "./quorum.js";
  */
 export async function getLock(name, signal) {
   try {
-    return await read("v1/locks/get", { name }, signal);
+    return { chain: [], ...(await read("v1/locks/get", { name }, signal)) };
   } catch (error) {
     if (!hasCode(error, "not_held")) throw error;
     return {
@@ -23,6 +23,7 @@ export async function getLock(name, signal) {
       holder_count: 0,
       permits_taken: 0,
       waiters: [],
+      chain: [],
     };
   }
 }

@@ -26,11 +26,12 @@ export function href(view, query = {}) {
  * @param {string[]} states The filters that the list has. Any other is ignored.
  * @returns {Place}
  */
-export function placeOf({ query }, states) {
+export function placeOf({ view, query }, states) {
   return {
     q: query.get("q") ?? "",
     prefix: query.get("prefix") ?? "",
     state: states.find((state) => state === query.get("state")) ?? "",
+    label: (view === "locks" && query.get("label")) || "",
     after: query.get("after") ?? "",
   };
 }

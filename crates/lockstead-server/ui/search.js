@@ -33,6 +33,7 @@ export function startSearch(onSearch) {
         q: input.value,
         prefix: query.get("prefix") ?? "",
         state: query.get("state") ?? "",
+        label: query.get("label") ?? "",
       });
       // A search is one step in the browser's history, not one for each letter.
       if (query.has("q") && !query.has("after"))

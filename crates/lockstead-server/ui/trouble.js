@@ -29,7 +29,19 @@ export const loadCluster = cached(() => getCluster(), CLUSTER_KEEP_MS);
 export const loadWaiting = cached(async () => {
   const query = { limit: WAITED_FOR_MAX };
   const waiting = await readWithLeader("v1/locks/waiting", query);
-  return { ...waiting, time: nodeTime() };
+  // A tab can outlast its node's rollback to a release without these fields.
+  const locks = waiting.locks.map((/** @type {object} */ queue) => ({
+    standbys: 0,
+    chain: [],
+    ...queue,
+  }));
+  return {
+    standbys: 0,
+    possible_deadlocks: 0,
+    ...waiting,
+    locks,
+    time: nodeTime(),
+  };
 }, WAITING_KEEP_MS);
 
 /** The jobs that the key may read, counted by state, with the first that are overdue or have failed. */

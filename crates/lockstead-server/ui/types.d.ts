@@ -6,12 +6,16 @@ export interface Identity {
   cluster_name: string | null;
 }
 
-/** The fields that holders, waiters and past holds share. */
-export interface Party {
+/** The fields that say who a client is. */
+export interface Client {
   owner: string | null;
   key?: string | null;
   via?: string | null;
   metadata: Record<string, string>;
+}
+
+/** The fields that holders, waiters and past holds share. */
+export interface Party extends Client {
   mode: string;
   names: string[];
   permits: number;
@@ -38,6 +42,7 @@ export interface PastHold extends Party {
   acquired_at: string;
   ended_at: string;
   held_ms: number;
+  waited_ms: number;
   why: string;
   reason: string | null;
   broken_by: string | null;
@@ -52,8 +57,20 @@ export interface Lock {
   permits_taken: number;
 }
 
+/** A holder, or without a fence an earlier waiter, that blocks a wait for `name`. It waits at the next link. */
+export interface Link extends Client {
+  /** Null if the key may not read it. */
+  name: string | null;
+  waiting_ms: number;
+  fence: number | null;
+  held_ms: number | null;
+  possible_deadlock: boolean;
+}
+
 export interface LockDetails extends Lock {
   waiters: Waiter[];
+  /** Empty unless it says more than the holders do. */
+  chain: Link[];
 }
 
 export interface LockHistory {
@@ -66,14 +83,36 @@ export interface LockHistory {
 export interface Queue {
   name: string;
   waiting: number;
+  standbys: number;
   longest_wait_ms: number;
+  chain: Link[];
 }
 
 export interface Waiting {
   waiting: number;
+  standbys: number;
+  possible_deadlocks: number;
   locks_waited_for: number;
   longest_wait_ms: number;
   locks: Queue[];
+  /** When the page got this, by the node's wall clock. */
+  time: number;
+}
+
+export interface TopRow {
+  name: string;
+  waited_ms: number;
+  held_ms: number;
+  holds: number;
+  refusals: number;
+  expiries: number;
+}
+
+export interface Top {
+  since: string;
+  approximate: boolean;
+  locks: TopRow[];
+  prefixes: TopRow[];
   /** When the page got this, by the node's wall clock. */
   time: number;
 }
@@ -178,7 +217,13 @@ export interface Listing<T> extends Page<T> {
 }
 
 /** The search, the filters and the page of a list, as in its URL. Each is empty if it is not set. */
-export type Place = { q: string; prefix: string; state: string; after: string };
+export type Place = {
+  q: string;
+  prefix: string;
+  state: string;
+  label: string;
+  after: string;
+};
 
 export type Child = Node | string | false | null | undefined | Child[];
 

@@ -49,7 +49,7 @@ export function when(time, now) {
 
 /**
  * A table. On a phone each row becomes a block, and each cell shows the name of its column.
- * @param {string} name For screen readers. In lower case it is the class that sets the columns' widths.
+ * @param {string} name For screen readers. Its first word, in lower case, is the class that sets the columns' widths.
  * @param {string[]} columns
  * @param {{ key: string | number, cells: Child[], tone?: string }[]} rows A tone marks a row as trouble.
  */
@@ -63,7 +63,7 @@ export function table(name, columns, rows) {
     { class: "card", "data-key": name },
     h(
       "table",
-      { class: name.toLowerCase(), "aria-label": name },
+      { class: name.split(" ")[0].toLowerCase(), "aria-label": name },
       h(
         "thead",
         {},
