@@ -390,6 +390,12 @@ impl Guard {
         self.guard.lost_reason()
     }
 
+    /// How the hold has ended, if a node has said so: [`crate::Guard::ended`].
+    #[must_use]
+    pub fn ended(&self) -> Option<&crate::api::PastHold> {
+        self.guard.ended()
+    }
+
     /// Releases the lock.
     ///
     /// # Errors

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use hyper::{Method, StatusCode};
 use lockstead_api::{
-    CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, HealthAnswer, JobResult, LockState, RELEASE_PATH,
-    RENEW_PATH, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody, Secret,
+    CLUSTER_PATH, ClusterAnswer, ErrorBody, ErrorCode, GET_PATH, HealthAnswer, JobResult, LockState, NewerCode,
+    RELEASE_PATH, RENEW_PATH, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody, Secret,
 };
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
@@ -154,21 +154,26 @@ impl Client {
         }
     }
 
-    /// Releases the lock of a guard, with the result of its run if it has one.
+    /// Releases the lock of a guard, with as much of its run's result as the cluster knows. Older ones know a failure but
+    /// not its cause, or no result at all.
     pub(crate) async fn release_run(
         &self,
         name: &str,
         token: &Secret,
-        result: Option<(JobResult, Option<u8>)>,
-    ) -> Result<ReleaseOutcome, CallError> {
-        let reply = match self.release_with(name, token.clone(), result).await {
-            // An older node knows a failure, but not its cause.
-            Err(error) if error.refuses_field("exit_code") || error.refuses_field("result") => {
-                self.release_with(name, token.clone(), Some((JobResult::Failed, None))).await
-            }
-            reply => reply,
+        mut result: Option<(JobResult, Option<u8>)>,
+    ) -> Result<Reply<ReleaseOutcome>, CallError> {
+        let is_too_new = |refusal: &Refusal| {
+            refusal.status == StatusCode::BAD_REQUEST || refusal.newer_code() == Some(NewerCode::NeedsUpgrade)
         };
-        Ok(reply?.outcome)
+        loop {
+            match self.release_with(name, token.clone(), result).await {
+                Err(CallError::BadRequest(refusal)) if result.is_some() && is_too_new(&refusal) => {
+                    let has_cause = matches!(result, Some((JobResult::TimedOut, _) | (_, Some(_))));
+                    result = has_cause.then_some((JobResult::Failed, None));
+                }
+                reply => return reply,
+            }
+        }
     }
 
     /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
@@ -203,14 +208,15 @@ impl Client {
         token: Secret,
         silence: Duration,
         time_left: Duration,
-    ) -> Result<ReleaseOutcome, CallError> {
+    ) -> Result<Reply<ReleaseOutcome>, CallError> {
         let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, Some(JobResult::Done)));
         let decided = Tries::of_a_renewal(self.transport(), silence, time_left).until_decided(|_| plan(&call)).await?;
-        match decided.response.status {
-            StatusCode::OK => Ok(ReleaseOutcome::Released),
-            StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder),
-            _ => Err(refused(&decided)),
-        }
+        let outcome = match decided.response.status {
+            StatusCode::OK => ReleaseOutcome::Released,
+            StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
+            _ => return Err(refused(&decided)),
+        };
+        Ok(Reply { outcome, body: decided.response.body })
     }
 
     /// Prolongs a hold.

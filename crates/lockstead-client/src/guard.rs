@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use lockstead_api::JobResult;
+use lockstead_api::{JobResult, PastHold};
 #[cfg(unix)]
 use lockstead_flock::FileLock;
 #[cfg(unix)]
@@ -127,6 +127,12 @@ impl Guard {
         (!self.is_held()).then(|| self.standing().reason().clone())
     }
 
+    /// How the hold has ended, if a node has told this guard: when, and who broke it and why. `None` while it is held.
+    #[must_use]
+    pub fn ended(&self) -> Option<&PastHold> {
+        self.standing().account().filter(|_| !self.is_held()).map(|account| &*account.hold)
+    }
+
     /// How long to count on the lock if no further renewal succeeds.
     #[must_use]
     pub fn lease(&self) -> Lease {
@@ -155,16 +161,18 @@ impl Guard {
     }
 
     /// Releases the lock of a scheduled job, and records that its period has succeeded. This is tried until the lease ends,
-    /// and goes on if it is dropped. Without a schedule it is a plain release.
+    /// and goes on if it is dropped. Without a schedule it is a release whose result only the history shows.
     ///
     /// # Errors
     /// [`Unconfirmed`]: the lock was lost, or no node has confirmed the success. The job may run again.
     pub async fn done(self) -> Result<(), Unconfirmed> {
-        self.end_with(JobResult::Done).await.map_err(|cause| Unconfirmed { cause })
+        let guard = Arc::clone(&self.registration.guard);
+        let why = || guard.standing.account().map(|account| account.message.clone());
+        self.end_with(JobResult::Done).await.map_err(|cause| Unconfirmed { cause, why: why() })
     }
 
     /// Releases the lock of a scheduled job, and records a failure: another host may try this period again. Without a
-    /// schedule it is a plain release.
+    /// schedule it is a release whose result only the history shows.
     ///
     /// # Errors
     /// As of [`Guard::release`].
@@ -177,8 +185,7 @@ impl Guard {
     /// # Errors
     /// As of [`Guard::release`].
     pub async fn failed_with_exit_code(self, exit_code: u8) -> Result<(), ReleaseError> {
-        let result = self.period.map(|_| (JobResult::Failed, Some(exit_code)));
-        self.end(End::Release(result)).await
+        self.end(End::Release(Some((JobResult::Failed, Some(exit_code))))).await
     }
 
     /// As [`Guard::failed`], and records that the work was stopped because it took too long.
@@ -203,10 +210,8 @@ impl Guard {
         self.end(End::Keep(length)).await
     }
 
-    /// Older nodes refuse a result, so only a scheduled job sends one.
     pub(crate) fn end_with(self, result: JobResult) -> impl Future<Output = Result<(), ReleaseError>> {
-        let result = self.period.map(|_| (result, None));
-        self.end(End::Release(result))
+        self.end(End::Release(Some((result, None))))
     }
 
     /// Begins at once. The future only brings the outcome.

@@ -14,7 +14,7 @@ use crate::client::{Client, renew_by};
 use crate::clock::Moment;
 use crate::error::{CallError, ReleaseError};
 use crate::keep::{KEEP_MIN, keep};
-use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome};
+use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Reply};
 use crate::process::{Counted, RegisteredGuard};
 use crate::renewals::bytes_in_batch;
 use crate::request::{Acquire, Claim, Renew, whole_ms};
@@ -42,7 +42,7 @@ pub(crate) struct Turns {
 /// How a guard ends its hold.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum End {
-    /// With the result of the run, if the hold is a scheduled job's and it has one, and perhaps an exit code.
+    /// With the result of the run, if it has one, and perhaps an exit code.
     Release(Option<(JobResult, Option<u8>)>),
     /// For this long from its grant.
     Keep(Duration),
@@ -50,6 +50,7 @@ pub(crate) enum End {
 
 /// A lock that a guard has got from a cluster.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts of the grant")]
 pub(crate) struct Hold {
     guard: Arc<RegisteredGuard>,
     pub(crate) name: String,
@@ -64,6 +65,7 @@ pub(crate) struct Hold {
     has_delay: bool,
     /// Another program may have the same token, because the caller has chosen the request id.
     may_be_shared: bool,
+    has_schedule: bool,
     /// A scheduled job may have run under it.
     is_run: bool,
     /// Read after the grant had come.
@@ -117,6 +119,7 @@ impl Hold {
             is_ttl_refused: false.into(),
             has_delay: !request.delay.is_zero(),
             may_be_shared: request.request_id.is_some(),
+            has_schedule: period.is_some(),
             is_run: period.is_some() && !granted.valid_for().is_zero(),
             granted: Moment::now(),
             place: Mutex::default(),
@@ -152,9 +155,17 @@ impl Hold {
         // Boxed, so that a renewal that waits for its turn is small.
         let renewal = Box::pin(async {
             let tries = Tries::of_a_renewal(self.client().transport(), self.silence(), self.standing().valid_for());
-            Ok(renew_by(tries.without_batches(), &self.renewal()).await?.outcome)
+            Ok(self.outcome_of_renewal(renew_by(tries.without_batches(), &self.renewal()).await?))
         });
         Some(renewal.await)
+    }
+
+    /// The outcome of a reply. If that is "not holder", the node's account of the loss is kept.
+    pub(crate) fn outcome_of_renewal(&self, reply: Reply<RenewOutcome>) -> RenewOutcome {
+        if reply.outcome == RenewOutcome::NotHolder && !self.standing().is_given_up() {
+            self.standing().note_account(&reply.body);
+        }
+        reply.outcome
     }
 
     /// Takes in the result of a renewal. Returns the shortest pause before the next one.
@@ -187,8 +198,9 @@ impl Hold {
 
     /// Keeps the lock or releases it, once its guard is gone. `shared` is set if other guards may have the same token.
     pub(crate) async fn end(&self, end: End, shared: Option<Counted>) -> Result<(), ReleaseError> {
-        let end =
-            if matches!(end, End::Keep(length) if self.left_of(length) < KEEP_MIN) { End::Release(None) } else { end };
+        let is_over = matches!(end, End::Keep(length) if self.left_of(length) < KEEP_MIN);
+        let end = if is_over { End::Release(Some((JobResult::Done, None))) } else { end };
+        let is_success_of_job = self.has_schedule && matches!(end, End::Release(Some((JobResult::Done, _))));
         let lease = self.standing().lease();
         let _releasing = match (shared, end) {
             // Another program may count on the token by now.
@@ -198,7 +210,7 @@ impl Hold {
                 Some(shared)
             }
             (Some(shared), _) => match shared.claim_release(self.client(), &self.name, &self.token.into(), lease) {
-                None if matches!(end, End::Release(Some((JobResult::Done, _)))) => {
+                None if is_success_of_job => {
                     return Err(CallError::wrong("another guard with this request id still runs the job").into());
                 }
                 None => return Ok(()),
@@ -207,11 +219,17 @@ impl Hold {
             (None, _) => None,
         };
         let _turn = self.client().shared.turns.of_an_end(self.silence()).await;
-        match end {
+        let was_explained = self.standing().account().is_some();
+        let ended = match end {
             End::Keep(length) => self.keep_for(length).await,
-            End::Release(Some((JobResult::Done, _))) => self.succeed().await,
+            End::Release(_) if is_success_of_job => self.succeed().await,
             End::Release(result) => self.release(result).await,
+        };
+        // The error has no room for the reason.
+        if let Some(account) = self.standing().account().filter(|_| ended.is_err() && !was_explained) {
+            tracing::warn!("the lock {:?} was lost: {}", self.name, account.message);
         }
+        ended
     }
 
     fn is_lost(&self) -> bool {
@@ -238,8 +256,8 @@ impl Hold {
             let _lost_in_any_case = self.release(FAILED).await;
             return Err(ReleaseError::NotHolder);
         }
-        let error = match self.client().release_as_done(&self.name, self.token.into(), self.silence(), valid_for).await
-        {
+        let reply = self.client().release_as_done(&self.name, self.token.into(), self.silence(), valid_for).await;
+        let error = match reply.map(|reply| self.outcome_of_release(&reply)) {
             Ok(ReleaseOutcome::Released) => return Ok(()),
             Ok(ReleaseOutcome::NotHolder) => ReleaseError::NotHolder,
             Err(error) => error.into(),
@@ -262,7 +280,8 @@ impl Hold {
             return Err(ReleaseError::NotHolder);
         }
         let result = result.or(FAILED.filter(|_| is_lost && self.is_run));
-        match self.client().release_run(&self.name, &self.token.into(), result).await {
+        let reply = self.client().release_run(&self.name, &self.token.into(), result).await;
+        match reply.map(|reply| self.outcome_of_release(&reply)) {
             // After a lost answer, "not holder" counts as released. This guard may know better.
             Ok(ReleaseOutcome::Released) if self.standing().known_reason() != Some(&LostReason::NotHolder) => Ok(()),
             Ok(ReleaseOutcome::Released | ReleaseOutcome::NotHolder) => Err(ReleaseError::NotHolder),
@@ -272,6 +291,13 @@ impl Hold {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    fn outcome_of_release(&self, reply: &Reply<ReleaseOutcome>) -> ReleaseOutcome {
+        if reply.outcome == ReleaseOutcome::NotHolder {
+            self.standing().note_account(&reply.body);
+        }
+        reply.outcome
     }
 
     /// Goes on releasing a lock that the cluster may still count. It would be in everybody's way for a TTL after the outage.
@@ -289,6 +315,10 @@ impl Hold {
     /// Tries until a node answers or the lock may be lost.
     async fn renew_as_done(&self, ttl: Duration) -> Result<RenewOutcome, CallError> {
         let tries = Tries::of_a_renewal(self.client().transport(), self.silence(), self.standing().valid_for());
-        Ok(renew_by(tries, &Renew { ttl: Some(ttl), done: true, ..self.renewal() }).await?.outcome)
+        let reply = renew_by(tries, &Renew { ttl: Some(ttl), done: true, ..self.renewal() }).await?;
+        if reply.outcome == RenewOutcome::NotHolder {
+            self.standing().note_account(&reply.body);
+        }
+        Ok(reply.outcome)
     }
 }

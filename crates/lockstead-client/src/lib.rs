@@ -135,7 +135,8 @@
 //! cancel or a guard's release that no node answers is repeated in the background, for up to an hour. This ends with the
 //! runtime, so it never delays the program's exit.
 //!
-//! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings.
+//! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings. These say why
+//! a lock was lost, if a node knows.
 //!
 //! # Invariants
 //!

@@ -24,6 +24,7 @@ use crate::platform::host_name;
 use crate::process::{Caller, GuardRequest, Repeatable, is_in_its_own_way};
 use crate::request::{Acquire, Claim, Renew, Wait};
 use crate::schedule::{parse_time, pass_on};
+use crate::standing::Ended;
 use crate::terms::AcquireTerms;
 
 /// A lock by its name, and how to take it. By default it is exclusive, its TTL is 30 s, and nothing waits.
@@ -383,9 +384,13 @@ impl Lock {
         self.check_not_pool("a pool can't be renewed: renew the lock that the grant names")?;
         let claim = Claim::Token(token.into());
         let request = Renew { name: self.request.name.clone(), claim, ttl: self.request.ttl, done: false };
-        match self.client.renew(&request).await?.outcome {
+        let reply = self.client.renew(&request).await?;
+        match reply.outcome {
             RenewOutcome::Renewed(renewed) => Ok(renewed),
-            RenewOutcome::NotHolder => Err(RenewError::NotHolder),
+            RenewOutcome::NotHolder => {
+                self.warn_of_loss(&reply.body);
+                Err(RenewError::NotHolder)
+            }
         }
     }
 
@@ -397,9 +402,20 @@ impl Lock {
         self.check_not_pool("a pool can't be released: release the lock that the grant names")?;
         let (client, name, token) = (self.client.clone(), self.request.name.clone(), token.into());
         let release = tokio::spawn(async move { client.release(&name, token).await });
-        match release.await.map_err(|_| CallError::shut_down())??.outcome {
+        let reply = release.await.map_err(|_| CallError::shut_down())??;
+        match reply.outcome {
             ReleaseOutcome::Released => Ok(()),
-            ReleaseOutcome::NotHolder => Err(ReleaseError::NotHolder),
+            ReleaseOutcome::NotHolder => {
+                self.warn_of_loss(&reply.body);
+                Err(ReleaseError::NotHolder)
+            }
+        }
+    }
+
+    /// Logs the reason in the body of a `not_holder`, because the errors have no room for it.
+    fn warn_of_loss(&self, body: &[u8]) {
+        if let Some(ended) = Ended::of(body) {
+            tracing::warn!("the lock {:?} was lost: {}", self.request.name, ended.message);
         }
     }
 

@@ -1,17 +1,19 @@
 //! What operators, and the systems that locks protect, ask about locks.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use hyper::StatusCode;
 use lockstead_api::{
-    BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, LIST_PATH, LISTED_MAX, LockPage, WAITING_PATH,
-    WaitingAnswer,
+    BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, LIST_PATH, LISTED_MAX, LockPage, TOP_PATH, TopAnswer,
+    WAITING_PATH, WaitingAnswer,
 };
 use serde::de::DeserializeOwned;
 
 use crate::client::{Client, get, not_holder, of_a_read, percent_encoded, plan, post, read, refused};
 use crate::error::CallError;
 use crate::outcome::{BreakOutcome, Reply};
+use crate::request::{Freshness, unsigned_ms};
 
 impl Client {
     /// One page of the held locks whose names begin with `prefix`, in the order of their names. The page begins after the
@@ -21,6 +23,26 @@ impl Client {
     /// [`CallError`], never an unknown outcome.
     pub async fn lock_page(&self, prefix: &str, after: &str) -> Result<Reply<LockPage>, CallError> {
         self.page(prefix, after).await
+    }
+
+    /// As [`Client::lock_page`], with only the holders that have all these `labels`, at most 8. A page may be empty although
+    /// more follow: go on until its `next` is `None`.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome. Older nodes refuse labels, and the oldest a stale read too.
+    pub async fn lock_page_with(
+        &self,
+        prefix: &str,
+        after: &str,
+        labels: &[(String, String)],
+        freshness: Freshness,
+    ) -> Result<Reply<LockPage>, CallError> {
+        let labels: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let limit = LISTED_MAX.to_string();
+        let mut query = vec![("prefix", prefix), ("after", after), ("limit", &limit)];
+        query.extend(labels.iter().map(|label| ("label", label.as_str())));
+        query.extend((freshness == Freshness::Stale).then_some(("consistency", "stale")));
+        self.ask(LIST_PATH, &query).await
     }
 
     pub(crate) async fn page<T: DeserializeOwned>(&self, prefix: &str, after: &str) -> Result<Reply<T>, CallError> {
@@ -33,6 +55,16 @@ impl Client {
     /// [`CallError`], never an unknown outcome.
     pub async fn waiting(&self) -> Result<Reply<WaitingAnswer>, CallError> {
         self.ask(WAITING_PATH, &[("limit", &LISTED_MAX.to_string())]).await
+    }
+
+    /// The most contended locks and prefixes that begin with `prefix`, over the last `window` of up to an hour. It has the
+    /// `limit` highest by each figure, 1 to 100.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome. Nodes before version 0.4.0 refuse it.
+    pub async fn top(&self, prefix: &str, window: Duration, limit: u32) -> Result<Reply<TopAnswer>, CallError> {
+        let (window_ms, limit) = (unsigned_ms(window).to_string(), limit.to_string());
+        self.ask(TOP_PATH, &[("prefix", prefix), ("window_ms", &window_ms), ("limit", &limit)]).await
     }
 
     /// Whether a lock is held with this fence, at some moment after the call. For what a lock protects, if it can't

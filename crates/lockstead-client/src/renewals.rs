@@ -31,7 +31,7 @@ use crate::error::CallError;
 use crate::exchange::{Call, Connection, Response, Sending};
 use crate::failures::Failure;
 use crate::hold::{AT_ONCE, Hold};
-use crate::outcome::RenewOutcome;
+use crate::outcome::{RenewOutcome, Reply};
 use crate::renewer::Queue;
 use crate::request::whole_ms;
 use crate::route::Router;
@@ -287,7 +287,8 @@ impl Renewals {
             return Err(Trouble::Node(failure.why().to_owned()));
         }
         let decided = Decided { response, endpoint: endpoint.clone(), left_copy: false, others: Vec::new() };
-        self.settle(renewal, Some(renew_outcome(&decided)));
+        let reply = renew_outcome(&decided).map(|outcome| Reply { outcome, body: decided.response.body });
+        self.settle(renewal, Some(reply.map(|reply| renewal.hold.outcome_of_renewal(reply))));
         Ok(())
     }
 

@@ -141,7 +141,9 @@ impl Queue {
         let left = hold.standing().lease().valid_at(state.now);
         if left.is_zero() {
             drop(state);
-            tracing::warn!("the lock {:?} is lost: {}", hold.name, hold.standing().reason());
+            let (reason, account) = (hold.standing().reason(), hold.standing().account());
+            let why = account.map_or_else(|| reason.to_string(), |ended| ended.message.clone());
+            tracing::warn!("the lock {:?} is lost: {why}", hold.name);
             return;
         }
         let due_in = left.saturating_sub(hold.ttl * 3 / 4).max(pause);

@@ -39,11 +39,17 @@ pub enum JobError<E> {
 
 /// A success that may not have been recorded. Treat it as a lost lock: it converts into [`ReleaseError::NotHolder`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the success is not confirmed, so the job may run again: {cause}")]
+#[error("the success is not confirmed, so the job may run again: {cause}{}", in_brackets(.why.as_deref()))]
 #[non_exhaustive]
 pub struct Unconfirmed {
     /// Why the release failed.
     pub cause: ReleaseError,
+    /// How the lock was lost, in a node's words.
+    pub(crate) why: Option<String>,
+}
+
+fn in_brackets(text: Option<&str>) -> String {
+    text.map(|text| format!(" ({text})")).unwrap_or_default()
 }
 
 impl From<Unconfirmed> for ReleaseError {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use lockstead_api::{PastHold, Refusal};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -30,15 +31,25 @@ pub enum LostReason {
         last_trouble: Option<String>,
     },
     /// The cluster says that the lock is not held any more: somebody has broken or released it.
+    /// [`crate::Guard::ended`] may say more.
     NotHolder,
     /// The endpoints lead to another cluster now, as after a restore.
     WrongCluster,
+}
+
+/// A node's account of how a hold has ended.
+#[derive(Debug)]
+pub(crate) struct Ended {
+    pub(crate) message: String,
+    pub(crate) hold: Box<PastHold>,
 }
 
 #[derive(Debug)]
 pub(crate) struct Standing {
     lease: Mutex<Lease>,
     reason: OnceLock<LostReason>,
+    /// Boxed, because few guards ever have one.
+    account: OnceLock<Box<Ended>>,
     /// The guard was released or dropped.
     is_given_up: AtomicBool,
     /// Rings when the lease is ended, or the guard is given up. A renewal wakes nobody.
@@ -69,9 +80,18 @@ impl fmt::Display for LostReason {
     }
 }
 
+impl Ended {
+    /// Reads the body of a `not_holder`; `None` if the node does not know how the hold has ended.
+    pub(crate) fn of(body: &[u8]) -> Option<Self> {
+        let Refusal { body, more, .. } = serde_json::from_slice(body).ok()?;
+        Some(Self { hold: more.ended?, message: body.error.message.replace(char::is_control, " ") })
+    }
+}
+
 impl Standing {
     pub(crate) fn new(lease: Lease, router: Arc<Router>) -> Self {
-        Self { lease: lease.into(), reason: OnceLock::new(), is_given_up: false.into(), ended: Notify::new(), router }
+        let (reason, account) = (OnceLock::new(), OnceLock::new());
+        Self { lease: lease.into(), reason, account, is_given_up: false.into(), ended: Notify::new(), router }
     }
 
     pub(crate) fn lease(&self) -> Lease {
@@ -90,6 +110,17 @@ impl Standing {
 
     pub(crate) fn known_reason(&self) -> Option<&LostReason> {
         self.reason.get()
+    }
+
+    pub(crate) fn account(&self) -> Option<&Ended> {
+        self.account.get().map(Box::as_ref)
+    }
+
+    /// Keeps what the body of a `not_holder` says about the end of the hold.
+    pub(crate) fn note_account(&self, body: &[u8]) {
+        if let Some(ended) = Ended::of(body) {
+            let _the_first_stays = self.account.set(Box::new(ended));
+        }
     }
 
     pub(crate) fn is_given_up(&self) -> bool {

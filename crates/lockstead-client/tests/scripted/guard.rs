@@ -62,6 +62,49 @@ async fn a_lock_that_is_over_is_lost_at_once_and_for_good() {
 }
 
 #[tokio::test]
+async fn a_guard_and_an_unconfirmed_success_say_how_the_hold_has_ended() {
+    let ended = json!({
+        "name": "l", "fence": 7, "owner": null, "mode": "exclusive", "metadata": {}, "names": ["l"], "permits": 1,
+        "limit": 1, "acquired_at": "", "ended_at": "", "held_ms": 1, "why": "broken", "reason": "stuck",
+    });
+    let refusal = json!({"error": {"code": "not_holder", "message": "it was\nbroken", "ended": ended}}).to_string();
+    let node = FakeNode::start(
+        [GRANT, &refusal, &refusal, GRANT, &refusal]
+            .map(|body| say(if body == GRANT { 200 } else { 409 }, body))
+            .into(),
+    )
+    .await;
+    let lock = client(&[&node.endpoint]).lock("l");
+    let guard = lock.acquire().await.unwrap();
+    guard.lost().await;
+    assert_eq!(guard.ended().unwrap().reason.as_deref(), Some("stuck"));
+    assert_eq!(guard.release().await, Err(ReleaseError::NotHolder));
+    let unconfirmed = lock.acquire().await.unwrap().done().await.unwrap_err().to_string();
+    assert!(unconfirmed.ends_with(" (it was broken)"), "{unconfirmed}");
+}
+
+#[tokio::test]
+async fn a_result_that_the_cluster_does_not_know_never_fails_a_release() {
+    for (status, code) in [(409, "needs_upgrade"), (400, "invalid_field")] {
+        let node = FakeNode::start_with_rule(move |asked| match asked.target.as_str() {
+            "/v1/locks/acquire" => say(200, &GRANT.replace("4000", "600000")),
+            _ if asked.body.get("result").is_some() => error(status, code),
+            _ => say(200, RELEASED),
+        })
+        .await;
+        let lock = client(&[&node.endpoint]).lock("l");
+        lock.acquire().await.unwrap().failed_with_exit_code(3).await.unwrap();
+        lock.acquire().await.unwrap().done().await.unwrap();
+        let releases = node.asked().into_iter().filter(|asked| asked.target.ends_with("release"));
+        let results: Vec<_> = releases.map(|asked| json!([asked.body["result"], asked.body["exit_code"]])).collect();
+        assert_eq!(
+            json!(results),
+            json!([["failed", 3], ["failed", null], [null, null], ["done", null], [null, null]])
+        );
+    }
+}
+
+#[tokio::test]
 async fn work_is_stopped_when_the_lock_is_lost_and_not_begun_without_it() {
     let node =
         FakeNode::start(vec![say(409, HELD), say(200, GRANT), error(409, "not_holder"), say(200, RELEASED)]).await;
