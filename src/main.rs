@@ -28,7 +28,7 @@ use clap::CommandFactory;
 use crate::command_line::{Cli, Command};
 use crate::commands::{
     acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
-    man, member, recover, release, renew, setup, status, upgrade, waiting, watch, whoami,
+    man, member, recover, release, renew, setup, status, top, upgrade, waiting, watch, whoami,
 };
 use crate::output::{Exit, Failure, say};
 
@@ -57,6 +57,7 @@ fn run() -> Result<Exit, Failure> {
         Command::Get(args) => get::run(&args),
         Command::List(args) => list::run(&args),
         Command::Waiting(args) => waiting::run(&args),
+        Command::Top(args) => top::run(&args),
         Command::Watch(args) => watch::run(&args),
         Command::History(args) => history::run(&args),
         Command::Check(args) => check::run(&args),

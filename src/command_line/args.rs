@@ -4,7 +4,7 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
-    man, member, recover, release, renew, setup, status, upgrade, waiting, watch, whoami,
+    man, member, recover, release, renew, setup, status, top, upgrade, waiting, watch, whoami,
 };
 use crate::serve;
 
@@ -74,8 +74,12 @@ pub(crate) enum Command {
     /// List the locks that are held.
     #[command(after_help = list::AFTER_HELP)]
     List(list::ListArgs),
-    /// Show which locks are waited for, the longest wait first.
+    /// Show which locks are waited for, and who blocks whom.
+    #[command(after_help = waiting::AFTER_HELP)]
     Waiting(waiting::WaitingArgs),
+    /// Show the most contended locks of the last minutes.
+    #[command(after_help = top::AFTER_HELP)]
+    Top(top::TopArgs),
     /// Print each change of a lock as it happens.
     #[command(after_help = watch::AFTER_HELP)]
     Watch(watch::WatchArgs),

@@ -9,7 +9,10 @@ use crate::output::Screen;
 pub(super) const COMMANDS: [(&str, &[&str]); 3] = [
     (
         "Locks",
-        &["exec", "acquire", "renew", "release", "get", "list", "waiting", "watch", "history", "check", "break", "job"],
+        &[
+            "exec", "acquire", "renew", "release", "get", "list", "waiting", "top", "watch", "history", "check",
+            "break", "job",
+        ],
     ),
     (
         "Clusters",

@@ -8,7 +8,7 @@ use lockstead_client::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::holders::{labels, refused_line, sharing};
+use crate::holders::{blockers, hints, labels, refused_line, sharing};
 use crate::options::{ApiArgs, Nodes, TermsArgs, client, duration};
 use crate::output::{Exit, Failure, format_duration, quoted, say, stdout};
 use crate::runtime::{block_on, interrupted, print, print_refusal};
@@ -96,13 +96,17 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
         owner,
         request_id,
         delay,
-        metadata: labels::of_the_caller(labels),
+        metadata: hints::with_mark(labels::of_the_caller(labels), None),
         ..Acquire::default()
     };
     let client = client(&api.nodes)?;
-    let reply = unless_signal(&client, &request, &terms)
-        .await?
-        .map_err(|error| with_retry_advice(print_refusal(error, &api), &request))?;
+    let may_wait = wait.length() != Some(Duration::ZERO);
+    let reply = tokio::select! {
+        biased;
+        reply = unless_signal(&client, &request, &terms) => reply?,
+        never = blockers::announce(&request.name, &given_terms, &request.metadata, &client), if may_wait => never,
+    };
+    let reply = reply.map_err(|error| with_retry_advice(print_refusal(error, &api), &request))?;
     match reply.granted(&request) {
         Ok(granted) => {
             let text = match wanted {

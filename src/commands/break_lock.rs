@@ -8,7 +8,7 @@ use lockstead_client::{BreakOutcome, Client, Freshness, Reply};
 use lockstead_core::units::in_words;
 use tokio::time::timeout;
 
-use crate::holders::sharing;
+use crate::holders::{loss, sharing};
 use crate::options::{ApiArgs, client};
 use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{ask, block_on, print};
@@ -67,7 +67,8 @@ pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
                 (format!("{name} is not held with fence {fence}: perhaps this command has freed it"), Exit::Done)
             }
             BreakOutcome::NotHolder => {
-                (format!("{name} is not held with fence {fence}: `lockstead get` shows the fences"), Exit::Lost)
+                let why = loss::in_refusal(&reply.body).unwrap_or_else(|| ": `lockstead get` shows the fences".into());
+                (format!("{name} is not held with fence {fence}{why}"), Exit::Lost)
             }
         };
         say(&message);

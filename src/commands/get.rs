@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use clap::Args;
-use lockstead_client::Freshness;
-use lockstead_client::api::{GetAnswer, Holder, LockState};
+use lockstead_client::api::{GetAnswer, Holder, LockState, Waiter};
+use lockstead_client::{Client, Freshness};
 use serde_json::Value;
 
-use crate::holders::{details, file_locks, labels, sharing};
+use crate::holders::chains::{self, Account};
+use crate::holders::{blockers, details, file_locks, hints, labels, sharing};
 use crate::options::{ApiArgs, Backend, BackendArgs, client, hint_at_name};
 use crate::output::{Exit, Failure, Reader, Screen, Tone, duration_in_words, escaped, format_ms, quoted, say};
 use crate::runtime::{ask, block_on, print, print_json, print_text};
@@ -38,19 +39,43 @@ pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
             Backend::Directory(directory) => return get_on_file(&directory, &args.name, args.json).await,
         };
         let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
-        let reply = ask(&api, client(&api.nodes)?.lock_state(&args.name, freshness)).await?;
+        let client = client(&api.nodes)?;
+        let reply = ask(&api, client.lock_state(&args.name, freshness)).await?;
         match (&reply.outcome, args.json) {
             (_, true) => print(&reply.body).await?,
-            (Some(answer), false) => {
-                let text = Screen::of_stdout()
-                    .map_or_else(|| description(answer, &reply.body), |screen| for_a_terminal(screen, answer));
-                print(text.as_bytes()).await?;
-            }
+            (Some(answer), false) => show(answer, &reply.body, &client).await?,
             (None, false) => say_not_held(&args.name),
         }
         let is_held = reply.outcome.is_some_and(|answer| answer.held.holder_count > 0);
         Ok(if is_held { Exit::Done } else { Exit::NothingHeld })
     })
+}
+
+/// Shows a possible deadlock, then the lock, and then the chain of its blockers.
+async fn show(answer: &LockState, body: &[u8], client: &Client) -> Result<(), Failure> {
+    let cycle = cycle_of(answer, client).await;
+    let is_chain = !answer.chain.is_empty() && !chains::is_cycle(&answer.chain);
+    let chain = is_chain.then(|| Account::of_chain(&answer.name, &answer.chain));
+    if let Some(screen) = Screen::of_stdout() {
+        let [cycle, chain] = [cycle, chain].map(|account| account.map(|it| it.for_a_terminal(screen)));
+        let blocks: Vec<_> = [cycle, Some(for_a_terminal(screen, answer)), chain].into_iter().flatten().collect();
+        return print(blocks.join("\n\n").as_bytes()).await;
+    }
+    cycle.iter().for_each(Account::say);
+    print(description(answer, body).as_bytes()).await?;
+    chain.iter().for_each(Account::say);
+    Ok(())
+}
+
+/// The cycle that a lock is part of, or waits behind. A chain that leads into a cycle may lack its last link, so that
+/// cycle is looked up.
+async fn cycle_of(LockState { chain, .. }: &LockState, client: &Client) -> Option<Account> {
+    let start = chain.iter().position(|link| link.possible_deadlock)?;
+    let inside = match &chain[start].name {
+        Some(name) if start > 0 => blockers::look_up(name, client).await.flatten().map(|state| state.chain),
+        _ => None,
+    };
+    Some(Account::of_cycle(inside.as_deref().filter(|it| chains::is_cycle(it)).unwrap_or(&chain[start..])))
 }
 
 async fn get_on_file(directory: &Path, name: &str, json: bool) -> Result<Exit, Failure> {
@@ -79,13 +104,18 @@ fn for_a_terminal(screen: Screen, LockState { name, held, waiters, stale, .. }: 
         lines.push(screen.paint(Tone::Warning, "  This may be out of date."));
     }
     lines.push(if held.holders.is_empty() { "  not held".to_owned() } else { details::of_holders(screen, name, held) });
-    if !waiters.is_empty() {
-        lines.push(format!("\n  {}", screen.paint(Tone::Warning, "Waiting:")));
-    }
-    for (position, waiter) in (1..).zip(waiters) {
-        let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
-        let (waited, terms) = (duration_in_words(waiter.body.waiting_ms), sharing::waiter_terms(name, waiter));
-        lines.push(screen.wrap(&format!("  {position}. {who}, for {waited}{terms}")));
+    // Each keeps the number of its place in the queue.
+    let (standbys, others): (Vec<(usize, &Waiter)>, Vec<_>) =
+        (1..).zip(waiters).partition(|(_, waiter)| hints::is_standby(&waiter.body.metadata));
+    for (tone, heading, waiters) in [(Tone::Warning, "Waiting:", others), (Tone::Plain, "Standbys:", standbys)] {
+        if !waiters.is_empty() {
+            lines.push(format!("\n  {}", screen.paint(tone, heading)));
+        }
+        for (position, waiter) in waiters {
+            let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
+            let (waited, terms) = (duration_in_words(waiter.body.waiting_ms), sharing::waiter_terms(name, waiter));
+            lines.push(screen.wrap(&format!("  {position}. {who}, for {waited}{terms}")));
+        }
     }
     lines.join("\n")
 }
@@ -104,7 +134,8 @@ fn description(answer: &LockState, body: &[u8]) -> String {
     for (position, waiter) in waiters.iter().enumerate() {
         let who = labels::in_short(waiter.body.owner.as_deref(), &waiter.body.metadata);
         let (waited, terms) = (format_ms(waiter.body.waiting_ms), sharing::waiter_terms(name, waiter));
-        lines.push(format!("waiting {}: {who} for {waited}{terms}", position + 1));
+        let standby = if hints::is_standby(&waiter.body.metadata) { ", standby" } else { "" };
+        lines.push(format!("waiting {}: {who} for {waited}{terms}{standby}", position + 1));
     }
     lines.join("\n  ")
 }

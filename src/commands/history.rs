@@ -29,11 +29,12 @@ const LIMIT_DEFAULT: u32 = 20;
 const LIMIT_WITH_SINCE: u32 = 10_000;
 
 /// The columns on a terminal, after the lock's name.
-const COLUMNS: [Column; 7] = [
+const COLUMNS: [Column; 8] = [
     Column::essential("ended"),
     Column::essential("how"),
-    Column::optional("held for", 4),
-    Column::optional("holder", 5).shortened_to(20),
+    Column::optional("held for", 5),
+    Column::optional("waited", 4),
+    Column::optional("holder", 6).shortened_to(20),
     Column::optional("reason", 3).shortened_to(16),
     Column::optional("fence", 2),
     Column::optional("details", 1).shortened_to(40),
@@ -146,17 +147,17 @@ fn of_one_lock(screen: Screen, holds: &[PastHold]) -> String {
 }
 
 fn of_several_locks(screen: Screen, holds: &[PastHold]) -> String {
-    let [ended, end, held_for, holder, reason, fence, details] = COLUMNS;
+    let [ended, end, held_for, waited, holder, reason, fence, details] = COLUMNS;
     let rows = holds.iter().map(|hold| {
-        let [ended, end, held_for, holder, reason, fence, details] = cells(hold);
-        [Cell::name(&hold.name), ended, end, held_for, holder, reason, fence, details]
+        let [ended, end, held_for, waited, holder, reason, fence, details] = cells(hold);
+        [Cell::name(&hold.name), ended, end, held_for, waited, holder, reason, fence, details]
     });
-    let columns = [Column::essential("lock"), ended, end, held_for, holder, reason, fence, details];
+    let columns = [Column::essential("lock"), ended, end, held_for, waited, holder, reason, fence, details];
     listing(screen, columns, &rows.collect::<Vec<_>>())
 }
 
 /// The cells for [`COLUMNS`].
-fn cells(hold: &PastHold) -> [Cell; 7] {
+fn cells(hold: &PastHold) -> [Cell; 8] {
     let has_failed = hold.result.as_deref().is_some_and(|result| result != "done");
     let tone =
         if has_failed || matches!(hold.why.as_str(), "expired" | "broken") { Tone::Trouble } else { Tone::Plain };
@@ -167,6 +168,7 @@ fn cells(hold: &PastHold) -> [Cell; 7] {
         ago(&hold.ended_at).into(),
         Cell::new(tone, end(hold)),
         in_words(hold.held_ms).into(),
+        waited(hold).unwrap_or_default().into(),
         labels::in_short(hold.owner.as_deref(), &hold.metadata).into(),
         (hold.reason.as_deref().map(quoted).unwrap_or_default() + &by).into(),
         hold.fence.0.to_string().into(),
@@ -180,15 +182,24 @@ fn end(hold: &PastHold) -> String {
     result.map_or_else(|| end_reason(&hold.why), |result| result_text(result, hold.exit_code))
 }
 
+fn waited(hold: &PastHold) -> Option<String> {
+    (hold.waited_ms > 0).then(|| in_words(hold.waited_ms))
+}
+
 /// With `name_width`, the last cell begins with the lock's name.
 fn row(hold: &PastHold, name_width: Option<usize>) -> [String; 5] {
     let name = name_width.map(|width| format!("{:width$}  ", escaped(&hold.name))).unwrap_or_default();
     let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
+    // Scripts expect `released` for a hold without a schedule, so its result is a note.
+    let noted_result = hold.result.as_deref().filter(|_| hold.period.is_none());
+    let end = if noted_result.is_some() { end_reason(&hold.why) } else { end(hold) };
     let notes = [
         hold.period.as_ref().map(|period| format!("; period: {}", escaped(period))),
         hold.broken_by.as_ref().map(|key| format!("; broken by: {}", escaped(key))),
         hold.reason.as_ref().map(|reason| format!("; reason: {}", quoted(reason))),
+        waited(hold).map(|waited| format!("; waited: {waited}")),
+        noted_result.map(|result| format!("; result: {}", result_text(result, hold.exit_code))),
     ];
     let last = name + &who + &notes.into_iter().flatten().collect::<String>();
-    [escaped(&hold.acquired_at), in_words(hold.held_ms), end(hold), hold.fence.0.to_string(), last]
+    [escaped(&hold.acquired_at), in_words(hold.held_ms), end, hold.fence.0.to_string(), last]
 }

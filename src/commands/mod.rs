@@ -29,6 +29,7 @@ pub(crate) mod release;
 pub(crate) mod renew;
 pub(crate) mod setup;
 pub(crate) mod status;
+pub(crate) mod top;
 pub(crate) mod upgrade;
 pub(crate) mod waiting;
 pub(crate) mod watch;

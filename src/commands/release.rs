@@ -3,6 +3,7 @@
 use clap::Args;
 use lockstead_client::ReleaseOutcome;
 
+use crate::holders::loss;
 use crate::options::{ApiArgs, client, find_token};
 use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{ask, block_on, print};
@@ -32,7 +33,10 @@ pub(crate) fn run(args: ReleaseArgs) -> Result<Exit, Failure> {
         let reply = ask(&api, client(&api.nodes)?.release(&name, token)).await?;
         let (message, exit) = match reply.outcome {
             ReleaseOutcome::Released => (format!("released {}", quoted(&name)), Exit::Done),
-            ReleaseOutcome::NotHolder => (format!("{} is not held with this token", quoted(&name)), Exit::Lost),
+            ReleaseOutcome::NotHolder => {
+                let why = loss::in_refusal(&reply.body).unwrap_or_default();
+                (format!("{} is not held with this token{why}", quoted(&name)), Exit::Lost)
+            }
         };
         say(&message);
         if api.json {

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
-use lockstead_client::{Claim, Renew, RenewOutcome};
+use lockstead_client::{Claim, Renew, RenewOutcome, Reply};
 
+use crate::holders::loss;
 use crate::options::{ApiArgs, client, duration, find_token};
 use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::runtime::{ask, block_on, print};
@@ -43,7 +44,7 @@ pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let request = Renew { name, claim, ttl, done: false };
     block_on(async move {
         let reply = ask(&api, client(&api.nodes)?.renew(&request)).await?;
-        let exit = report(&request.name, &reply.outcome);
+        let exit = report(&request.name, &reply);
         if api.json {
             print(&reply.body).await?;
         }
@@ -51,10 +52,11 @@ pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
     })
 }
 
-fn report(name: &str, outcome: &RenewOutcome) -> Exit {
+fn report(name: &str, reply: &Reply<RenewOutcome>) -> Exit {
     let name = quoted(name);
-    let RenewOutcome::Renewed(renewed) = outcome else {
-        say(&format!("{name} is not held with this token or owner"));
+    let RenewOutcome::Renewed(renewed) = &reply.outcome else {
+        let why = loss::in_refusal(&reply.body).unwrap_or_default();
+        say(&format!("{name} is not held with this token or owner{why}"));
         return Exit::Lost;
     };
     let (fence, valid_for) = (renewed.answer.fence.0, renewed.valid_for());

@@ -1,12 +1,22 @@
-//! `lockstead waiting`: the locks that have waiters.
+//! `lockstead waiting`: the locks that have waiters, and who blocks whom.
 
 use clap::Args;
-use lockstead_client::api::{WaitedForBody, WaitingAnswer};
 use lockstead_core::units::in_words;
 
+use crate::holders::chains::{self, Account};
+use crate::holders::queues::{Queue, Queues};
 use crate::options::{ApiArgs, client};
-use crate::output::{Cell, Column, Exit, Failure, Screen, Tone, escaped, listing, table};
+use crate::output::{Cell, Column, Exit, Failure, Screen, Tone, counted, escaped, listing, say, table};
 use crate::runtime::{ask, block_on, print};
+
+pub(crate) const AFTER_HELP: &str = "\
+Possible deadlocks come first, then the longest waits, and last the locks that have only standbys. If a holder waits too, \
+the chain is followed to its end. On a pipe, stdout has only the table, and the rest goes to stderr.";
+
+/// The most cycles that are spelled out, and the most chains.
+const ACCOUNTS_MAX: usize = 10;
+/// The top of an output with more lines has scrolled away on a small terminal.
+const SCREEN_LINES: usize = 22;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WaitingArgs {
@@ -18,51 +28,115 @@ pub(crate) struct WaitingArgs {
 pub(crate) fn run(args: &WaitingArgs) -> Result<Exit, Failure> {
     block_on(async {
         let reply = ask(&args.api, client(&args.api.nodes)?.waiting()).await?;
-        let text = if args.api.json { reply.body.to_vec() } else { waits(&reply.outcome, Screen::of_stdout()).into() };
-        print(&text).await.map(|()| Exit::Done)
+        let queues = Queues::of(&reply);
+        match Screen::of_stdout() {
+            _ if args.api.json => print(&reply.body).await?,
+            _ if queues.waiting == 0 => print(b"nobody waits").await?,
+            Some(screen) => print(for_a_terminal(screen, &queues).as_bytes()).await?,
+            None => print_for_a_pipe(&queues).await?,
+        }
+        Ok(Exit::Done)
     })
 }
 
-fn waits(answer: &WaitingAnswer, screen: Option<Screen>) -> String {
-    if answer.waiting == 0 {
-        return "nobody waits".to_owned();
+async fn print_for_a_pipe(queues: &Queues) -> Result<(), Failure> {
+    let (cycles, chains, rest) = accounts(queues);
+    cycles.iter().for_each(Account::say);
+    print(for_a_pipe(queues).as_bytes()).await?;
+    chains.iter().for_each(Account::say);
+    if let Some(rest) = rest {
+        say(&rest);
     }
-    let hidden = answer.locks_waited_for.saturating_sub(answer.locks.len() as u64);
-    let more = if hidden > 0 { format!("\nand {hidden} more") } else { String::new() };
-    screen.map_or_else(|| for_a_pipe(&answer.locks), |screen| for_a_terminal(screen, &answer.locks)) + &more
+    match queues.locks.iter().filter(|lock| !lock.is_urgent()).count() {
+        0 => {}
+        1 => say("the last lock has only standbys"),
+        count => say(&format!("the last {count} locks have only standbys")),
+    }
+    Ok(())
 }
 
-fn for_a_pipe(locks: &[WaitedForBody]) -> String {
+/// The cycles, the chains that say more than the table does, and a line about those that are left out.
+fn accounts(queues: &Queues) -> (Vec<Account>, Vec<Account>, Option<String>) {
+    let cycles = chains::cycles(queues.locks.iter().map(|lock| lock.chain.as_slice()));
+    let is_long = |lock: &&Queue| lock.chain.len() > 1 && !chains::is_cycle(&lock.chain);
+    let long: Vec<_> = queues.locks.iter().filter(is_long).collect();
+    let cycle_count = usize::try_from(queues.possible_deadlocks).unwrap_or(0).max(cycles.len());
+    let left_out =
+        [(cycle_count - cycles.len().min(ACCOUNTS_MAX), "cycle"), (long.len().saturating_sub(ACCOUNTS_MAX), "chain")];
+    let left_out: Vec<_> =
+        left_out.iter().filter(|(count, _)| *count > 0).map(|(count, noun)| counted(*count, noun)).collect();
+    (
+        cycles.into_iter().take(ACCOUNTS_MAX).map(Account::of_cycle).collect(),
+        long.iter().take(ACCOUNTS_MAX).map(|lock| Account::of_chain(&lock.name, &lock.chain)).collect(),
+        (!left_out.is_empty())
+            .then(|| format!("Not shown: {}. `lockstead get` shows that of a lock.", left_out.join(" and "))),
+    )
+}
+
+fn unlisted(queues: &Queues) -> String {
+    let hidden = queues.locks_waited_for.saturating_sub(queues.locks.len() as u64);
+    if hidden > 0 { format!("\nand {hidden} more") } else { String::new() }
+}
+
+fn for_a_pipe(queues: &Queues) -> String {
     let headings = ["waiting", "longest", "lock"].map(str::to_owned);
-    let rows = locks.iter().map(|lock| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), escaped(&lock.name)]);
-    table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
+    let row = |lock: &Queue| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), escaped(&lock.name)];
+    table(&std::iter::once(headings).chain(queues.locks.iter().map(row)).collect::<Vec<_>>()) + &unlisted(queues)
 }
 
-fn for_a_terminal(screen: Screen, locks: &[WaitedForBody]) -> String {
-    let row = |lock: &WaitedForBody| {
-        [
-            Cell::name(&lock.name),
-            lock.waiting.to_string().into(),
-            Cell::new(Tone::Warning, in_words(lock.longest_wait_ms)),
-        ]
+fn for_a_terminal(screen: Screen, queues: &Queues) -> String {
+    let [lock, waiting, longest] = ["lock", "queue", "longest"].map(Column::essential);
+    let columns = [lock, waiting, longest, Column::optional("blocked by", 1).shortened_to(20)];
+    let table = listing(screen, columns, &queues.locks.iter().map(cells).collect::<Vec<_>>()) + &unlisted(queues);
+    let (cycles, chains, rest) = accounts(queues);
+    let shown = |account: &Account| account.for_a_terminal(screen);
+    let blocks = cycles.iter().map(shown).chain([table]).chain(chains.iter().map(shown));
+    let text = blocks.chain(rest.map(|rest| screen.wrap(&rest))).collect::<Vec<_>>().join("\n\n");
+    if cycles.is_empty() || text.lines().count() <= SCREEN_LINES {
+        return text;
+    }
+    format!(
+        "{text}\n\n{}",
+        screen.paint(Tone::Trouble, &screen.wrap("Programs may be deadlocked: see the first lines."))
+    )
+}
+
+fn cells(lock: &Queue) -> [Cell; 4] {
+    let blocker = match lock.chain.first() {
+        Some(link) if link.possible_deadlock => Cell::new(Tone::Trouble, "a cycle"),
+        link => link.map(chains::blocker_in_short).unwrap_or_default().into(),
     };
-    listing(screen, ["lock", "waiting", "longest"].map(Column::essential), &locks.iter().map(row).collect::<Vec<_>>())
+    let longest = Cell::new(lock.tone(), in_words(lock.longest_wait_ms));
+    [Cell::name(&lock.name), lock.count_in_words().into(), longest, blocker]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn waiting() -> WaitingAnswer {
+    #[test]
+    fn waits_are_a_table_with_the_names_last() {
         let waiting = r#"{"waiting":20,"locks_waited_for":3,"longest_wait_ms":240000,"locks":[
             {"name":"jobs/nightly","waiting":19,"longest_wait_ms":240000},{"name":"b","waiting":1,"longest_wait_ms":900}]}"#;
-        serde_json::from_str(waiting).unwrap()
+        let expected = "waiting  longest  lock\n19       4 min    jobs/nightly\n1        900 ms   b\nand 1 more";
+        assert_eq!(for_a_pipe(&serde_json::from_str(waiting).unwrap()), expected);
     }
 
     #[test]
-    fn waits_are_a_table_with_the_names_last() {
-        let expected = "waiting  longest  lock\n19       4 min    jobs/nightly\n1        900 ms   b\nand 1 more";
-        assert_eq!(waits(&waiting(), None), expected);
-        assert_eq!(waits(&WaitingAnswer::default(), None), "nobody waits");
+    fn a_possible_deadlock_comes_first_and_once_and_standbys_are_marked() {
+        let [a, b] = [("a", 1), ("b", 2)].map(|(name, fence)| {
+            serde_json::json!({
+                "name": name, "waiting_ms": 6_000, "fence": fence, "held_ms": 7_000, "owner": null,
+                "metadata": {"host": "h", "pid": fence.to_string(), "program": "p"}, "possible_deadlock": true,
+            })
+        });
+        let queues = serde_json::json!({"waiting": 4, "locks_waited_for": 3, "possible_deadlocks": 1, "locks": [
+            {"name": "a", "waiting": 1, "longest_wait_ms": 6_000, "chain": [a, b]},
+            {"name": "b", "waiting": 1, "longest_wait_ms": 6_000, "chain": [b, a]},
+            {"name": "leader", "waiting": 2, "standbys": 2, "longest_wait_ms": 60_000},
+        ]});
+        let shown = for_a_terminal(Screen { width: 80, has_colour: false }, &serde_json::from_value(queues).unwrap());
+        assert!(shown.starts_with("This is a possible deadlock") && shown.matches("possible deadlock").count() == 1);
+        assert!(shown.ends_with("b       1 waiting   6 s      a cycle\nleader  2 standbys  1 min"), "{shown}");
     }
 }

@@ -10,7 +10,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
 use lockstead_core::units::in_words;
 
-use super::foreign;
+use super::{foreign, hints};
 use crate::output::{Reader, ago, escaped, quoted};
 use crate::system::read_lossy;
 
@@ -69,7 +69,7 @@ fn parse(text: &str) -> Result<(String, String), String> {
     }
 }
 
-pub(super) type Labels = BTreeMap<String, String>;
+pub(crate) type Labels = BTreeMap<String, String>;
 
 pub(super) fn label(labels: &Labels, key: &str) -> Option<String> {
     labels.get(key).filter(|value| !value.is_empty()).map(|value| escaped(value))
@@ -84,6 +84,11 @@ fn program_on_host(owner: Option<&str>, labels: &Labels, kind: Option<&str>) -> 
     let program = label(labels, PROGRAM).or_else(|| owner.map(quoted));
     let on_host = label(labels, HOST).map_or_else(String::new, |host| format!(" on {host}"));
     program.unwrap_or_else(|| kind.unwrap_or("an unnamed client").to_owned()) + &on_host
+}
+
+/// As in `backup.sh on web-3 (pid 311)`.
+pub(super) fn process(owner: Option<&str>, labels: &Labels) -> String {
+    in_short(owner, labels) + &label(labels, PID).map(|pid| format!(" (pid {pid})")).unwrap_or_default()
 }
 
 /// As in `backup.sh on web-3 (pid 311, user root, team="db")`.
@@ -111,6 +116,7 @@ pub(crate) fn details(owner: Option<&str>, key: Option<&str>, labels: &Labels) -
     let named = [(PID, pid), (USER, user), ("owner", named_owner), ("key", key.map(escaped))];
     let named = named.into_iter().filter_map(|(key, value)| Some(format!("{key} {}", value?)));
     let others = labels.iter().filter(|(key, _)| ![HOST, USER, PID, PROGRAM].contains(&key.as_str()));
+    let others = others.filter(|(key, value)| !hints::is_hint(key, value));
     named.chain(others.map(|(key, value)| format!("{}={}", escaped(key), quoted(value)))).collect()
 }
 

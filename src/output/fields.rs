@@ -6,7 +6,7 @@ use lockstead_client::api::ErrorCode;
 use super::text::duration_in_words;
 
 /// The API's fields, and what the user of the command line calls them.
-const NAMES: [(&str, &str); 27] = [
+const NAMES: [(&str, &str); 29] = [
     ("ttl_ms", "--ttl"),
     ("wait_ms", "--wait"),
     ("delay_ms", "--delay"),
@@ -21,6 +21,8 @@ const NAMES: [(&str, &str); 27] = [
     ("token", "the lock token"),
     ("prefix", "the prefix"),
     ("metadata", "--label"),
+    ("label", "--label"),
+    ("consistency", "--stale"),
     ("mode", "--shared"),
     ("request_id", "--request-id"),
     ("locks_max", "--locks-max"),
@@ -49,7 +51,7 @@ pub(super) fn refusal_message(refusal: &Refusal) -> String {
 /// `None` for a message that is not one of the API's two standard forms. It is then shown unchanged.
 fn reworded(field: &str, message: &str, code: ErrorCode) -> Option<String> {
     let (_, name) = NAMES.iter().find(|(known, _)| *known == field)?;
-    if message == format!("unknown field {field:?}") {
+    if ["field", "query field"].iter().any(|kind| message == format!("unknown {kind} {field:?}")) {
         return Some(format!("the node is too old for {name}: upgrade it"));
     }
     let allowed = message.strip_prefix(field)?.strip_prefix(" must be ")?;
@@ -79,6 +81,7 @@ mod tests {
         );
         assert_eq!(check("mode", r#"unknown field "mode""#).unwrap(), "the node is too old for --shared: upgrade it");
         assert_eq!(check("ttl_ms", "this cluster does not keep locks for 2 d"), None);
+        assert!(check("label", r#"unknown query field "label""#).unwrap().contains("too old for --label"));
         assert_eq!(check("new", "new must be 1"), None);
     }
 }

@@ -17,6 +17,14 @@ pub(crate) fn for_job(fence: u64) -> String {
     format!("{} {}:{fence}", own(), std::process::id()).trim_start().to_owned()
 }
 
+/// The part of the mark for each `exec` around this process, outermost first.
+pub(crate) fn enclosing() -> Vec<String> {
+    let is_valid = |part: &&str| {
+        part.split_once(':').is_some_and(|(pid, fence)| pid.parse::<u32>().is_ok() && fence.parse::<u64>().is_ok())
+    };
+    own().split(' ').filter(is_valid).map(str::to_owned).collect()
+}
+
 /// The fences of the locks under which this process runs.
 pub(crate) fn enclosing_fences() -> Vec<u64> {
     fences(&own())

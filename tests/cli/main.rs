@@ -17,6 +17,7 @@ mod habits;
 mod help;
 mod host;
 mod input;
+mod insight;
 mod job_end;
 mod jobs;
 mod keep;

@@ -4,19 +4,19 @@ use std::path::Path;
 use std::time::Duration;
 
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody, LockMode};
-use lockstead_client::{Client, Guard, Lease, LostReason, NotAcquired, ReleaseError, Wait};
+use lockstead_client::{Client, Guard, Lease, LostReason, ReleaseError};
 use rustix::process::{Pid, getppid, setsid};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::acquire::{Request, Unacquired};
 use super::args::{ExecArgs, ExecHoldArgs};
 use super::daemons::Leftovers;
 use super::in_the_way;
 use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
-use super::schedule::Turn;
 use super::times::Times;
 use super::{lingering, on_file, refusal};
-use crate::holders::labels;
+use crate::holders::{labels, loss};
 use crate::options::{Backend, client};
 use crate::output::{Exit, Failure, Reader, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
@@ -28,14 +28,6 @@ const POLL: Duration = Duration::from_millis(20);
 const LAST_CALL_TIME_MAX: Duration = Duration::from_secs(2);
 /// How long the holder may take to end after [`ExecMessage::GiveUp`].
 pub(super) const GIVE_UP_TIME_MAX: Duration = Duration::from_secs(6);
-
-/// Why the holder has no lock.
-enum Unacquired {
-    ExecHasEnded,
-    /// An enclosing exec leaves no room on the lock of this name.
-    Nested(String),
-    Refused(NotAcquired),
-}
 
 /// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
 pub(crate) fn run(
@@ -62,12 +54,8 @@ pub(crate) fn run(
         };
         let client = client(&nodes)?;
         let last_wait = follows_release.then_some(lingering::RELEASE_TIME_MAX);
-        let acquired = tokio::select! {
-            biased;
-            acquired = acquire(args, turn.as_ref(), last_wait, &client, &mut messages) => acquired,
-            never = in_the_way::announce(args, &client) => never,
-        };
-        let guard = match acquired {
+        let request = Request { args, turn: turn.as_ref(), last_wait, exec, client: &client };
+        let guard = match request.send(&mut messages).await {
             Ok(guard) => guard,
             Err(Unacquired::ExecHasEnded) => return Ok(Exit::Done),
             Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
@@ -121,40 +109,6 @@ async fn hold_file(messages: &mut Messages, times: Times, exec: Pid, leave: &[St
     job.until_gone().await;
     leftovers.daemons.extend(job.processes().ids().daemons);
     on_file::unlock_for_daemons(&locked_files, &leftovers, exec);
-}
-
-/// Takes the lock. If it is held when the wait is over, `last_wait` is added.
-async fn acquire(
-    args: &ExecArgs,
-    turn: Option<&Turn>,
-    last_wait: Option<Duration>,
-    client: &Client,
-    messages: &mut Messages,
-) -> Result<Guard, Unacquired> {
-    let lock = args.terms.lock(client, &args.name).ttl(args.ttl).delay(args.delay);
-    let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
-    let lock = if let Some(turn) = turn { turn.apply_to(args, lock) } else { lock };
-    let labels = labels::of_the_command(&args.command, args.labels.clone());
-    let lock = labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value));
-    let mut attempt = async |wait: Wait| {
-        let exec_has_ended = async {
-            messages.receive::<ExecMessage>().await;
-        };
-        let acquired = lock.clone().wait(wait).acquire_explained_unless(exec_has_ended).await;
-        acquired.map_err(Unacquired::Refused)?.ok_or(Unacquired::ExecHasEnded)
-    };
-    // Inside another exec, a first try without a wait shows whether the enclosing exec blocks this one.
-    if !mark::enclosing_fences().is_empty() {
-        let tried = attempt(Wait::No).await;
-        let Err(Unacquired::Refused(NotAcquired::Held(refusal))) = &tried else { return tried };
-        if let Some(name) = in_the_way::enclosing_lock(args, refusal, client).await {
-            return Err(Unacquired::Nested(name));
-        }
-    }
-    match (attempt(turn.map_or(args.wait, |turn| turn.wait(args.wait))).await, last_wait) {
-        (Err(Unacquired::Refused(NotAcquired::Held(lock))), Some(wait)) if !lock.is_done => attempt(wait.into()).await,
-        (acquired, _) => acquired,
-    }
 }
 
 fn held(guard: &Guard, lease: Lease) -> HolderMessage {
@@ -221,23 +175,37 @@ async fn end_hold(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &C
         say(&format!("the lock {shown} was over before the command ended: another may have run at the same time"));
         return Ok(give_up(args, guard, client).await);
     }
-    let recorded = match (order, args.keep) {
-        (ExecMessage::Keep, Some(keep)) => guard
-            .keep(keep)
-            .await
-            .map_err(|error| format!("{shown} can't be kept, and the command may run again: {error}")),
-        (ExecMessage::Done, _) => guard.done().await.map_err(|error| format!("{shown}: {error}")),
-        // Without a schedule, these are plain releases.
-        (ExecMessage::TimedOut, _) => return after_run(name, guard.timed_out().await),
-        (ExecMessage::Release(Some(code)), _) => return after_run(name, guard.failed_with_exit_code(*code).await),
+    let fence = guard.fence();
+    let outcome = match (order, args.keep) {
+        (ExecMessage::Keep, Some(keep)) => {
+            let Err(error) = guard.keep(keep).await else { return Ok(Exit::Done) };
+            if error == ReleaseError::NotHolder {
+                say_how_it_ended(name, fence, client).await;
+            }
+            let message = format!("{shown} can't be kept, and the command may run again: {error}");
+            return Err(Failure::new(Exit::Lost, message));
+        }
+        (ExecMessage::Done, _) => {
+            let failure = |error| Failure::new(Exit::Lost, format!("{shown}: {error}"));
+            return guard.done().await.map(|()| Exit::Done).map_err(failure);
+        }
+        (ExecMessage::TimedOut, _) => guard.timed_out().await,
+        (ExecMessage::Release(Some(0)), _) if guard.period().is_none() => guard.done().await.map_err(|it| it.cause),
+        (ExecMessage::Release(Some(code)), _) => guard.failed_with_exit_code(*code).await,
         _ => return released(name, guard.failed().await),
     };
-    recorded.map(|()| Exit::Done).map_err(|message| Failure::new(Exit::Lost, message))
+    if outcome == Err(ReleaseError::NotHolder) {
+        say_how_it_ended(name, fence, client).await;
+        // This tells exec that the lock was gone, so that it does not retry.
+        return Ok(Exit::Busy);
+    }
+    released(name, outcome)
 }
 
-/// As [`released`], but [`Exit::Busy`] tells exec that the lock was gone, so that it does not retry.
-fn after_run(name: &str, outcome: Result<(), ReleaseError>) -> Result<Exit, Failure> {
-    if matches!(outcome, Err(ReleaseError::NotHolder)) { Ok(Exit::Busy) } else { released(name, outcome) }
+async fn say_how_it_ended(name: &str, fence: u64, client: &Client) {
+    if let Some(line) = loss::look_up(name, fence, client).await {
+        say(&line);
+    }
 }
 
 /// A release that fails does no harm if the lock was held until then.
@@ -255,6 +223,7 @@ fn released(name: &str, outcome: Result<(), ReleaseError>) -> Result<Exit, Failu
 /// Releases a lock that was lost, in case it is still held and has no delay, and says how it was lost.
 async fn give_up(args: &ExecArgs, guard: Guard, client: &Client) -> Exit {
     let (name, shown, fence) = (&guard.name().to_owned(), quoted(guard.name()), guard.fence());
+    let known = guard.ended().and_then(loss::of_hold);
     let released = if args.delay.is_zero() {
         timeout(LAST_CALL_TIME_MAX, guard.failed()).await
     } else {
@@ -264,10 +233,22 @@ async fn give_up(args: &ExecArgs, guard: Guard, client: &Client) -> Exit {
     };
     let why = match released {
         Ok(Ok(())) => format!("no node had answered in time to renew {shown}"),
-        Ok(Err(ReleaseError::NotHolder)) => match in_the_way::holders(name, client).await {
-            Some(holders) => how_lost(&shown, fence, holders),
-            None => format!("no node answers, so {shown} can't be renewed"),
-        },
+        Ok(Err(ReleaseError::NotHolder)) => {
+            let ended = async { if known.is_some() { known } else { loss::look_up(name, fence, client).await } };
+            match tokio::join!(ended, in_the_way::holders(name, client)) {
+                (Some(ended), holders) => {
+                    let is_successor = |it: &&HolderBody| it.fence.0 != fence && it.mode == LockMode::Exclusive;
+                    let successor = holders.iter().flatten().find(is_successor).filter(|it| it.cooldown.is_none());
+                    say(&ended);
+                    if let Some(holder) = successor {
+                        say(&held_by(&shown, holder));
+                    }
+                    return Exit::Lost;
+                }
+                (None, Some(holders)) => how_lost(&shown, fence, holders),
+                (None, None) => format!("no node answers, so {shown} can't be renewed"),
+            }
+        }
         Ok(Err(ReleaseError::Call(error))) => format!("no node can renew {shown}: {error}"),
         Err(_) => format!("no node answers, so {shown} can't be renewed"),
     };
@@ -275,7 +256,8 @@ async fn give_up(args: &ExecArgs, guard: Guard, client: &Client) -> Exit {
     Exit::Lost
 }
 
-/// Explains a loss by the lost hold, or else by the lock's new exclusive holder. Other shared holders don't explain it.
+/// Explains a loss that the history lacks: by the lost hold, or else by the lock's new exclusive holder. Other
+/// shared holders don't explain it.
 fn how_lost(shown: &str, fence: u64, holders: Vec<HolderBody>) -> String {
     match holders.into_iter().find(|holder| holder.fence.0 == fence || holder.mode == LockMode::Exclusive) {
         Some(HolderBody { cooldown: Some(CooldownBody { why, reason: Some(reason) }), .. }) => {
@@ -286,6 +268,10 @@ fn how_lost(shown: &str, fence: u64, holders: Vec<HolderBody>) -> String {
         None => format!("{shown} had expired, or was broken"),
         // A lost lock with a delay is not released.
         Some(holder) if holder.fence.0 == fence => format!("no node had answered in time to renew {shown}"),
-        Some(holder) => format!("{shown} is held by {}", labels::holder_since(&holder, Reader::of_messages())),
+        Some(holder) => held_by(shown, &holder),
     }
+}
+
+fn held_by(shown: &str, holder: &HolderBody) -> String {
+    format!("{shown} is held by {}", labels::holder_since(holder, Reader::of_messages()))
 }

@@ -37,7 +37,7 @@ pub(super) enum ExecMessage {
     /// The command has left processes behind: hold the file lock until they have ended.
     Linger(Leftovers),
     /// The command has ended, with this exit code if that is known: release the lock. For a scheduled job, this is a
-    /// failure.
+    /// failure even with 0.
     Release(Option<u8>),
     /// As `Release`, for a command that was stopped at `--max-time`.
     TimedOut,

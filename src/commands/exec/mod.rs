@@ -17,6 +17,7 @@
 //! 3. A further run meets no lock and no work of the one before it, and a retry gets the same [`inputs`]. After an
 //!    outage, that takes a [`lingering`] holder.
 
+mod acquire;
 mod args;
 mod children;
 mod command;

@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep};
 
 use super::args::ExecArgs;
 use super::daemons::Leftovers;
-use super::refusal::{self, SAY_AFTER};
+use super::refusal;
+use crate::holders::blockers::{SAY_AFTER, waiting_for_pool};
 use crate::holders::file_locks::held_line;
 use crate::holders::{labels, none_is_free};
 use crate::output::{Exit, Failure, quoted, say};
@@ -60,7 +61,7 @@ impl HeldFile {
             }
             if !is_announced && started.elapsed() >= SAY_AFTER {
                 is_announced = true;
-                say(&refusal::waiting_for_pool(args).unwrap_or_else(|| format!("waiting for {name}, {}", who())));
+                say(&waiting_for_pool(&args.terms).unwrap_or_else(|| format!("waiting for {name}, {}", who())));
             }
             sleep(POLL_INTERVAL).await;
         }

@@ -1,23 +1,12 @@
 //! The messages and exit codes of an exec that did not get its lock, for clusters and file locks alike.
 
-use std::time::Duration;
-
 use lockstead_client::{AlreadyDone, InTheWay, NotAcquired};
 use lockstead_core::units::in_words;
 
 use super::args::ExecArgs;
 use super::schedule::period_text;
-use crate::holders::{refused_line, sharing};
+use crate::holders::refused_line;
 use crate::output::{Exit, Failure, quoted, say};
-
-/// How long exec waits for a lock before it says who has it.
-pub(super) const SAY_AFTER: Duration = Duration::from_secs(1);
-
-/// The line for a long wait, if it is for a pool of several locks.
-pub(super) fn waiting_for_pool(args: &ExecArgs) -> Option<String> {
-    let [first, further @ ..] = args.terms.pool() else { return None };
-    (!further.is_empty()).then(|| format!("waiting for {}{}", quoted(first), sharing::or_else(first, further)))
-}
 
 /// Reports that somebody else runs the job or has done it, as `--quiet` and `--skip-ok` ask.
 pub(super) fn busy(args: &ExecArgs, message: &str) -> Exit {

@@ -35,7 +35,7 @@ pub(super) struct Schedule {
 pub(super) struct Turn {
     pub(super) at: WallTime,
     /// When the period began.
-    begins: WallTime,
+    pub(super) begins: WallTime,
     /// With `--repeat`: when the next period begins.
     ends: Option<WallTime>,
     start_within: Option<Duration>,

@@ -42,7 +42,7 @@ pub(crate) struct NewKeyArgs {
     name: String,
     /// What it allows, as in `acquire:jobs/*`. That is for all locks whose names begin with jobs/. The verbs are read,
     /// acquire and admin. `read:*` includes the state of the cluster, its metrics and backups, and `admin:*` is
-    /// everything. Repeat the option for more scopes.
+    /// everything. `read:/metrics` allows only the metrics. Repeat the option for more scopes.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
     allow: Vec<String>,
     /// Let it expire after this time, as in 90days.

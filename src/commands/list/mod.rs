@@ -6,14 +6,15 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use clap::Args;
-use lockstead_client::api::{HeldLock, HolderBody, ListAnswer, ListedLock, LockPage, WaitingAnswer};
-use lockstead_client::{CallError, Client, Reply};
+use lockstead_client::api::{HeldLock, HolderBody, ListAnswer, ListedLock, LockPage};
+use lockstead_client::{CallError, Client, Freshness, Reply};
 use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
+use crate::holders::queues::Queues;
 use crate::holders::{file_locks, labels, sharing};
 use crate::options::{Backend, BackendArgs, PrefixArgs, client, hint_at_prefix};
-use crate::output::{Exit, Failure, Reader, Screen, escaped, quoted};
+use crate::output::{Exit, Failure, Reader, Screen, escaped, quoted, say};
 use crate::runtime::{block_on, print, print_json, print_text, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
@@ -23,6 +24,7 @@ each, the one held longest first.
 Examples:
   lockstead list
   lockstead list --prefix jobs/ --long
+  lockstead list --label host=web-3    # what does that host still hold?
   lockstead list --json";
 
 #[derive(Args, Clone, Debug)]
@@ -32,6 +34,12 @@ pub(crate) struct ListArgs {
     /// Show everything that is known about each holder.
     #[arg(long)]
     long: bool,
+    /// Show only holders with this label, as in host=web-3. Repeat the option for up to 8 labels, which must all match.
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
+    labels: Vec<(String, String)>,
+    /// Accept a stale response, which needs no leader. Waiters are not shown then.
+    #[arg(long)]
+    stale: bool,
     #[command(flatten)]
     backend: BackendArgs,
     /// Print JSON.
@@ -45,9 +53,12 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
     block_on(async {
         let client = match args.backend.resolve()? {
             Backend::Cluster(nodes) => client(&nodes)?,
+            Backend::Directory(_) if !args.labels.is_empty() => {
+                return Err(Failure::usage("--label needs a cluster: a file lock keeps its labels as one text"));
+            }
             Backend::Directory(directory) => return list_on_file(&directory, prefix, args.json).await,
         };
-        let pages = until_signal(list(&client, prefix)).await?;
+        let pages = until_signal(list(&client, args)).await?;
         if pages.iter().all(|page| page.outcome.locks.is_empty()) {
             hint_at_prefix(prefix);
         }
@@ -55,15 +66,19 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
             return print(as_one_page(&pages).as_bytes()).await.map(|()| Exit::Done);
         }
         let mut locks: Vec<_> = pages.into_iter().flat_map(|page| page.outcome.locks).collect();
-        // The holders are shown even if the request for the waiters fails.
-        let waiting = until_signal(async { Ok::<_, CallError>(client.waiting().await.ok()) }).await?;
-        let waiting = waiting.map(|reply| reply.outcome).unwrap_or_default();
-        if locks.is_empty() && !prefix.is_empty() {
-            let none = format!("no lock is held whose name begins with {}", quoted(prefix));
-            return print_text(&none).await.map(|()| Exit::Done);
+        let waiting = if args.stale {
+            say("this list may be out of date, and shows no waiters");
+            Queues::default()
+        } else {
+            // The holders are shown even if the request for the waiters fails.
+            let reply = until_signal(async { Ok::<_, CallError>(client.waiting().await.ok()) }).await?;
+            reply.as_ref().map(Queues::of).unwrap_or_default()
+        };
+        if locks.is_empty() {
+            return print_text(&none_is_held(args)).await.map(|()| Exit::Done);
         }
         locks.sort_by(|one, other| since(one).cmp(since(other)));
-        let text = match (Screen::of_stdout().filter(|_| !locks.is_empty()), args.long) {
+        let text = match (Screen::of_stdout(), args.long) {
             (Some(screen), true) => terminal::in_full(screen, &locks, &waiting),
             (Some(screen), false) => terminal::in_short(screen, &locks, &waiting),
             (None, true) => description(&locks, &waiting, held_in_full),
@@ -71,6 +86,18 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
         };
         print(text.as_bytes()).await.map(|()| Exit::Done)
     })
+}
+
+fn none_is_held(args: &ListArgs) -> String {
+    let labels = match args.labels.len() {
+        0 => "",
+        1 => " with this label",
+        _ => " with these labels",
+    };
+    match args.prefix.as_str() {
+        "" => format!("no lock is held{labels}"),
+        prefix => format!("no lock is held{labels} whose name begins with {}", quoted(prefix)),
+    }
 }
 
 async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit, Failure> {
@@ -99,10 +126,11 @@ async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit
 }
 
 /// Fetches all pages of the list.
-async fn list(client: &Client, prefix: &str) -> Result<Vec<Reply<LockPage>>, CallError> {
+async fn list(client: &Client, args: &ListArgs) -> Result<Vec<Reply<LockPage>>, CallError> {
+    let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
     let (mut pages, mut after) = (Vec::new(), Some(String::new()));
     while let Some(last) = &after {
-        let page = client.lock_page(prefix, last).await?;
+        let page = client.lock_page_with(args.prefix.as_str(), last, &args.labels, freshness).await?;
         after.clone_from(&page.outcome.next);
         pages.push(page);
     }
@@ -126,10 +154,9 @@ fn since(lock: &HeldLock) -> &str {
     lock.held.holders.first().map_or("", |holder| &holder.body.acquired_at)
 }
 
-fn description(locks: &[HeldLock], waiting: &WaitingAnswer, show: fn(&HolderBody) -> String) -> String {
+fn description(locks: &[HeldLock], waiting: &Queues, show: fn(&HolderBody) -> String) -> String {
     let waiting: HashMap<_, _> = waiting.locks.iter().map(|lock| (lock.name.as_str(), lock.waiting)).collect();
     let head = match locks.len() {
-        0 => "no lock is held".to_owned(),
         1 => "1 lock".to_owned(),
         more => format!("{more} locks, the one held longest first"),
     };
@@ -139,7 +166,7 @@ fn description(locks: &[HeldLock], waiting: &WaitingAnswer, show: fn(&HolderBody
 
 /// The lines for one lock. The number of waiters is shown once: in the summary of a shared lock, or else with the only
 /// holder.
-fn block(HeldLock { name, held, .. }: &HeldLock, waiting: Option<u64>, show: fn(&HolderBody) -> String) -> String {
+fn block(HeldLock { name, held, .. }: &HeldLock, waiting: Option<usize>, show: fn(&HolderBody) -> String) -> String {
     let summary = sharing::summary(held).map(|summary| format!("  {summary}"));
     let holders = held.holders.iter().map(|holder| lines(&holder.body, show) + &sharing::terms(name, &holder.terms));
     let unshown = sharing::unshown(held).map(|unshown| format!("  {unshown}"));
@@ -188,7 +215,7 @@ mod tests {
         serde_json::from_str(&holder).unwrap()
     }
 
-    fn waiting() -> WaitingAnswer {
+    fn waiting() -> Queues {
         let waiting = r#"{"waiting":20,"locks_waited_for":3,"longest_wait_ms":240000,"locks":[
             {"name":"jobs/nightly","waiting":19,"longest_wait_ms":240000},{"name":"b","waiting":1,"longest_wait_ms":900}]}"#;
         serde_json::from_str(waiting).unwrap()
@@ -196,7 +223,6 @@ mod tests {
 
     #[test]
     fn a_lock_is_listed_with_who_holds_it_and_how_many_wait() {
-        assert_eq!(description(&[], &waiting(), held_in_short), "no lock is held");
         let long = "1 lock\n\njobs/nightly\n  held by backup.sh on web-3 (pid 7) since 2026-01-02T03:04:05.006Z\n  \
                     fence 42, expires in 21 s, 19 waiting";
         assert_eq!(description(&[lock("")], &waiting(), held_in_full), long);
@@ -210,6 +236,6 @@ mod tests {
         let broken = lock(r#","cooldown":{"why":"broken","reason":"stuck"}"#);
         let expected = "1 lock\n\njobs/nightly\n  free in 21 s\n  broken while held by backup.sh on web-3 \
                         (pid 7) since 2026-01-02T03:04:05.006Z\n  reason: stuck\n  fence 42";
-        assert_eq!(description(&[broken], &WaitingAnswer::default(), held_in_full), expected);
+        assert_eq!(description(&[broken], &Queues::default(), held_in_full), expected);
     }
 }

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-use lockstead_client::api::{HeldLock, WaitedForBody, WaitingAnswer};
+use lockstead_client::api::HeldLock;
 use lockstead_core::units::in_words;
 use lockstead_flock::Hold;
 
+use crate::holders::queues::{Queue, Queues};
 use crate::holders::{details, file_locks, labels, sharing};
 use crate::output::{Cell, Column, Screen, Tone, ago, counted, listing, quoted};
 
@@ -22,25 +23,32 @@ const COLUMNS: [Column; 6] = [
 /// A lock with what is wrong with it.
 struct Listed<'a> {
     lock: &'a HeldLock,
-    queue: Option<&'a WaitedForBody>,
+    queue: Option<&'a Queue>,
     /// How one of its holders has lost it.
     lost: Option<&'static str>,
 }
 
+impl Listed<'_> {
+    /// Its queue, unless that has only standbys.
+    fn urgent_queue(&self) -> Option<&Queue> {
+        self.queue.filter(|queue| queue.is_urgent())
+    }
+}
+
 /// One row for each lock, and the totals. `locks` must be sorted by age.
-pub(super) fn in_short(screen: Screen, locks: &[HeldLock], waiting: &WaitingAnswer) -> String {
+pub(super) fn in_short(screen: Screen, locks: &[HeldLock], waiting: &Queues) -> String {
     let locks = trouble_first(locks, waiting);
     let rows: Vec<_> = locks.iter().map(row).collect();
     format!("{}\n{}", listing(screen, COLUMNS, &rows), totals(screen, &locks))
 }
 
 /// One block for each lock, and the totals. `locks` must be sorted by age.
-pub(super) fn in_full(screen: Screen, locks: &[HeldLock], waiting: &WaitingAnswer) -> String {
+pub(super) fn in_full(screen: Screen, locks: &[HeldLock], waiting: &Queues) -> String {
     let locks = trouble_first(locks, waiting);
     let blocks = locks.iter().map(|Listed { lock, queue, .. }| {
         let waits = queue.map(|queue| {
-            let text = format!("{} waiting, the first for {}", queue.waiting, in_words(queue.longest_wait_ms));
-            format!("\n  {}", screen.paint(Tone::Warning, &text))
+            let text = format!("{}, the first for {}", queue.count_in_words(), in_words(queue.longest_wait_ms));
+            format!("\n  {}", screen.paint(queue.tone(), &text))
         });
         let name = screen.paint(Tone::Heading, &quoted(&lock.name));
         format!("{name}{}\n{}", waits.unwrap_or_default(), details::of_holders(screen, &lock.name, &lock.held))
@@ -64,14 +72,14 @@ pub(super) fn of_files(screen: Screen, holds: &[Hold]) -> String {
 }
 
 /// The locks that are waited for, the longest wait first. Then those that were lost, and then all others.
-fn trouble_first<'a>(locks: &'a [HeldLock], waiting: &'a WaitingAnswer) -> Vec<Listed<'a>> {
+fn trouble_first<'a>(locks: &'a [HeldLock], waiting: &'a Queues) -> Vec<Listed<'a>> {
     let queues: HashMap<_, _> = waiting.locks.iter().map(|queue| (queue.name.as_str(), queue)).collect();
     let listed = locks.iter().map(|lock| {
         let lost = lock.held.holders.iter().find_map(|holder| holder.body.cooldown.as_ref().map(labels::how_lost));
         Listed { lock, queue: queues.get(lock.name.as_str()).copied(), lost }
     });
     let mut listed: Vec<_> = listed.collect();
-    listed.sort_by_key(|it| (Reverse(it.queue.map(|queue| queue.longest_wait_ms)), it.lost.is_none()));
+    listed.sort_by_key(|it| (Reverse(it.urgent_queue().map(|queue| queue.longest_wait_ms)), it.lost.is_none()));
     listed
 }
 
@@ -79,9 +87,9 @@ fn row(Listed { lock, queue, lost }: &Listed<'_>) -> [Cell; 6] {
     let oldest = lock.held.holders.first().map(|holder| &holder.body);
     let only = oldest.filter(|_| lock.held.holder_count == 1);
     let state = match (lost, queue) {
-        (Some(lost), Some(queue)) => Cell::new(Tone::Trouble, format!("{lost}, {} waiting", queue.waiting)),
+        (Some(lost), Some(queue)) => Cell::new(Tone::Trouble, format!("{lost}, {}", queue.count_in_words())),
         (Some(lost), None) => Cell::new(Tone::Trouble, *lost),
-        (None, Some(queue)) => Cell::new(Tone::Warning, format!("{} waiting", queue.waiting)),
+        (None, Some(queue)) => Cell::new(queue.tone(), queue.count_in_words()),
         (None, None) if only.is_some_and(|holder| holder.done) => Cell::new(Tone::Plain, "done"),
         (None, None) => Cell::new(Tone::Plain, "held"),
     };
@@ -98,7 +106,7 @@ fn row(Listed { lock, queue, lost }: &Listed<'_>) -> [Cell; 6] {
 /// The last line. It repeats the trouble, because the top of a long list has scrolled away.
 fn totals(screen: Screen, locks: &[Listed<'_>]) -> String {
     let troubles = [
-        (Tone::Warning, locks.iter().filter(|it| it.queue.is_some()).count(), "waited for"),
+        (Tone::Warning, locks.iter().filter(|it| it.urgent_queue().is_some()).count(), "waited for"),
         (Tone::Trouble, locks.iter().filter(|it| it.lost.is_some()).count(), "broken or expired"),
     ];
     let troubles = troubles.into_iter().filter(|(_, count, _)| *count > 0);

@@ -86,6 +86,8 @@ fn locks(cluster: &ClusterAnswer) -> String {
         some => format!(", {some} not free yet"),
     };
     let waits = match (cluster.waiting, cluster.longest_wait_ms) {
+        // The longest wait leaves standbys out.
+        (Some(waiting @ 1..), Some(0)) => format!(", {waiting} waiting, only standbys"),
         (Some(waiting @ 1..), Some(longest_ms)) => {
             format!(", {waiting} waiting, the first for {}", in_words(longest_ms))
         }

@@ -1,0 +1,116 @@
+//! The holder's request to a cluster, and whether it waits as a standby.
+//!
+//! With `--repeat` alone, exec always does. A scheduled job does while another host runs its period. That is the usual case,
+//! so it begins as a standby, and asks again if it finds another holder. A first try without a wait would tell at once, but
+//! would not ride out an outage.
+
+use std::cell::Cell;
+use std::future::pending;
+use std::time::Duration;
+
+use lockstead_client::{Client, Guard, Lock, NotAcquired, Wait};
+use rustix::process::Pid;
+use tokio::time::Instant;
+
+use super::args::ExecArgs;
+use super::in_the_way;
+use super::messages::{ExecMessage, Messages};
+use super::schedule::Turn;
+use crate::holders::labels::{self, Labels};
+use crate::holders::{blockers, hints};
+use crate::system::mark;
+
+/// Why the holder has no lock.
+pub(super) enum Unacquired {
+    ExecHasEnded,
+    /// An enclosing exec leaves no room on the lock of this name.
+    Nested(String),
+    Refused(NotAcquired),
+}
+
+/// One acquire of the holder.
+pub(super) struct Request<'a> {
+    pub(super) args: &'a ExecArgs,
+    pub(super) turn: Option<&'a Turn>,
+    /// It is added if the lock is held when the wait is over.
+    pub(super) last_wait: Option<Duration>,
+    pub(super) exec: Pid,
+    pub(super) client: &'a Client,
+}
+
+impl Request<'_> {
+    /// Takes the lock, and says for whom it waits.
+    pub(super) async fn send(&self, messages: &mut Messages) -> Result<Guard, Unacquired> {
+        let (args, own) = (self.args, self.labels());
+        tokio::select! {
+            biased;
+            acquired = self.acquire(messages) => acquired,
+            never = blockers::announce(&args.name, &args.terms, &own, self.client), if !args.quiet => never,
+        }
+    }
+
+    async fn acquire(&self, messages: &mut Messages) -> Result<Guard, Unacquired> {
+        // Inside another exec, a first try without a wait shows whether the enclosing exec blocks this one. As a
+        // standby's, it does not count as a refusal in `top`.
+        if !mark::enclosing_fences().is_empty() {
+            let tried = attempt(self.lock(hints::as_standby(self.labels())), messages, pending()).await;
+            let Err(Unacquired::Refused(NotAcquired::Held(refusal))) = &tried else { return tried };
+            if let Some(name) = in_the_way::enclosing_lock(self.args, refusal, self.client).await {
+                return Err(Unacquired::Nested(name));
+            }
+        }
+        match (self.wait_for_lock(messages).await, self.last_wait) {
+            (Err(Unacquired::Refused(NotAcquired::Held(lock))), Some(wait)) if !lock.is_done => {
+                attempt(self.lock(self.labels()).wait(wait), messages, pending()).await
+            }
+            (acquired, _) => acquired,
+        }
+    }
+
+    async fn wait_for_lock(&self, messages: &mut Messages) -> Result<Guard, Unacquired> {
+        let (args, started) = (self.args, Instant::now());
+        let wait = self.turn.map_or(args.wait, |turn| turn.wait(args.wait));
+        if wait.length() != Some(Duration::ZERO) && (args.repeat || self.turn.is_some()) {
+            let is_standby = Cell::new(true);
+            let no_standby = async {
+                let Some(turn) = self.turn else { return pending().await };
+                in_the_way::until_no_standby(&args.name, turn, self.client).await;
+                is_standby.set(false);
+            };
+            match attempt(self.lock(hints::as_standby(self.labels())).wait(wait), messages, no_standby).await {
+                Err(Unacquired::ExecHasEnded) if !is_standby.get() => {}
+                acquired => return acquired,
+            }
+        }
+        let left = if let Wait::UpTo(length) = wait { length.saturating_sub(started.elapsed()).into() } else { wait };
+        attempt(self.lock(self.labels()).wait(left), messages, pending()).await
+    }
+
+    fn labels(&self) -> Labels {
+        hints::with_mark(labels::of_the_command(&self.args.command, self.args.labels.clone()), Some(self.exec))
+    }
+
+    fn lock(&self, labels: Labels) -> Lock {
+        let args = self.args;
+        let lock = args.terms.lock(self.client, &args.name).ttl(args.ttl).delay(args.delay);
+        let lock = if let Some(keep) = args.keep { lock.will_keep(keep) } else { lock };
+        let lock = if let Some(turn) = self.turn { turn.apply_to(args, lock) } else { lock };
+        labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value))
+    }
+}
+
+/// Takes the lock, unless exec or `withdrawn` ends first. Either counts as the end of exec.
+async fn attempt(
+    lock: Lock,
+    messages: &mut Messages,
+    withdrawn: impl Future<Output = ()>,
+) -> Result<Guard, Unacquired> {
+    let given_up = async {
+        tokio::select! {
+            biased;
+            _exec_has_ended = messages.receive::<ExecMessage>() => {}
+            () = withdrawn => {}
+        }
+    };
+    lock.acquire_explained_unless(given_up).await.map_err(Unacquired::Refused)?.ok_or(Unacquired::ExecHasEnded)
+}

@@ -1,0 +1,36 @@
+//! The reason why a hold is over, for the messages of those who still counted on it.
+
+use lockstead_client::Client;
+use lockstead_client::api::{PastHold, Refusal};
+use tokio::time::timeout;
+
+use super::blockers::LOOK_UP_TIME_MAX;
+use crate::output::{escaped, quoted};
+
+/// How many of a lock's past holds are searched.
+const HOLDS_MAX: u32 = 100;
+
+/// The reason in the body of a `not_holder`, as in `: the lock expired at …`; `None` if the node knows none.
+pub(crate) fn in_refusal(body: &[u8]) -> Option<String> {
+    let Refusal { body, more, .. } = serde_json::from_slice(body).ok()?;
+    more.ended.map(|_| format!(": {}", body.error.message))
+}
+
+/// As in `"deploy" was broken: stuck (at …, with the key ops)`; `None` unless the hold has expired or was broken.
+pub(crate) fn of_hold(PastHold { name, why, reason, broken_by, ended_at, .. }: &PastHold) -> Option<String> {
+    let (name, at) = (quoted(name), escaped(ended_at));
+    match why.as_str() {
+        "expired" => Some(format!("{name} had expired at {at}")),
+        "broken" => {
+            let key = broken_by.as_ref().map(|key| format!(", with the key {}", escaped(key))).unwrap_or_default();
+            Some(format!("{name} was broken: {} (at {at}{key})", escaped(reason.as_deref().unwrap_or_default())))
+        }
+        _ => None,
+    }
+}
+
+/// As [`of_hold`], from the history.
+pub(crate) async fn look_up(name: &str, fence: u64, client: &Client) -> Option<String> {
+    let history = timeout(LOOK_UP_TIME_MAX, client.history(name, HOLDS_MAX)).await.ok()?.ok()?.outcome;
+    history.holds.iter().find(|hold| hold.fence.0 == fence).and_then(of_hold)
+}
