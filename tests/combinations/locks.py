@@ -30,7 +30,7 @@ class ClusterLocks:
         return [name for name in self.names if any(not holder["done"] for holder in self.holders(name))]
 
     def successes(self):
-        """The fencing tokens of the runs that count as done, for --schedule or --keep."""
+        """The fencing tokens of the runs that count as done."""
         kept = {holder["fence"] for holder in self.holders(self.names[0]) if holder["done"]}
         return kept | {hold["fence"] for hold in self.history() if hold["result"] == "done"}
 

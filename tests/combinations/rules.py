@@ -47,12 +47,14 @@ def the_command_never_runs_without_the_lock(trial, _row):
 
 
 def a_success_had_a_whole_run(trial, row):
-    # --repeat without a schedule records nothing, and goes on after the end of a stream.
+    # --repeat without a schedule goes on after the end of a stream.
     may_lack_input = row["repeat"] and not row["schedule"] and row["stdin"] in STREAMS
     for number, run in enumerate(trial.runs, 1):
         if run.ending == "succeeds" and run.input != trial.exec.input and not (may_lack_input and number > 1):
             yield f"run {number} read {run.input!r} instead of {trial.exec.input!r}"
-    if false := trial.locks.successes() - whole_runs(trial, row):
+    later = trial.runs[1:] if may_lack_input else []
+    excused = {run.command.fence for run in later if run.ending == "succeeds" and run.signal not in INTERRUPTIONS}
+    if false := trial.locks.successes() - whole_runs(trial, row) - excused:
         yield f"a success is recorded for the fencing tokens {false}"
 
 

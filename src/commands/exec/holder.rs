@@ -190,7 +190,8 @@ async fn end_hold(args: &ExecArgs, order: &ExecMessage, guard: Guard, client: &C
             return guard.done().await.map(|()| Exit::Done).map_err(failure);
         }
         (ExecMessage::TimedOut, _) => guard.timed_out().await,
-        (ExecMessage::Release(Some(0)), _) if guard.period().is_none() => guard.done().await.map_err(|it| it.cause),
+        (ExecMessage::Succeeded, _) => guard.done().await.map_err(|unconfirmed| unconfirmed.cause),
+        (ExecMessage::Release(Some(0)), _) if guard.period().is_none() => guard.release().await,
         (ExecMessage::Release(Some(code)), _) => guard.failed_with_exit_code(*code).await,
         _ => return released(name, guard.failed().await),
     };

@@ -36,9 +36,11 @@ pub(super) enum ExecMessage {
     Unused,
     /// The command has left processes behind: hold the file lock until they have ended.
     Linger(Leftovers),
-    /// The command has ended, with this exit code if that is known: release the lock. For a scheduled job, this is a
-    /// failure even with 0.
+    /// The command has ended, with this exit code if that is known: release the lock. An interrupted command may
+    /// end with 0: that is a failure for a scheduled job, and else no result.
     Release(Option<u8>),
+    /// As `Release`, for a command without a schedule that has succeeded.
+    Succeeded,
     /// As `Release`, for a command that was stopped at `--max-time`.
     TimedOut,
     /// The command has succeeded: keep the lock for the rest of `--keep`.

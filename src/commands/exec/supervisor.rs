@@ -241,6 +241,7 @@ impl<'a> Supervisor<'a> {
         let order = match exit {
             Exit::TimedOut => ExecMessage::TimedOut,
             _ if has_succeeded && self.args.keep.is_some() => ExecMessage::Keep,
+            _ if has_succeeded => ExecMessage::Succeeded,
             _ => ExecMessage::Release(Some(exit.code())),
         };
         let code = self.dismiss_holder(lock, order).await;
