@@ -93,7 +93,12 @@ impl Judge {
         let own = &self.tries.recent[&number];
         let held = holders.iter().map(|fence| self.log.shares[fence]).chain([own.acquire.terms().share]);
         let queued_by = if self.is_calm_since(own.arrived) { own.arrived + self.plan.prompt_ms() } else { u64::MAX };
-        let is_before = |other: &Try| self.requests[other.serial].facts.made_at <= queued_by;
+        // Of the runs of a job the latest period goes first, also while its position is only kept.
+        let is_later_run = |other: &Acquire| own.acquire.period().is_some_and(|period| other.period() > Some(period));
+        let is_before = |other: &Try| {
+            self.requests[other.serial].facts.made_at <= queued_by
+                || other.acquire.continued && is_later_run(&other.acquire)
+        };
         let others = self.tries.recent.iter().filter(|(other, _)| **other != number).map(|(_, other)| other);
         let waiting = others.filter(|other| other.may_wait(since_ms) && other.is_for(lock) && is_before(other));
         !fit(held.clone()) || !fit(held.chain(waiting.map(|other| other.acquire.terms().share)))
