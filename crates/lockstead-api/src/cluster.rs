@@ -41,7 +41,8 @@ pub struct ClusterAnswer {
     pub cooldowns: u64,
     /// How many requests wait for locks. Only the leader knows it.
     pub waiting: Option<u64>,
-    /// How long the first of them that is no standby has waited, in milliseconds; null if nobody waits.
+    /// How long the first of them that is no standby has waited, in milliseconds: 0 if all are standbys, and null
+    /// if nobody waits.
     pub longest_wait_ms: Option<u64>,
     /// For how long no locks are granted after a restore or recovery, in milliseconds in which there is a leader. 0
     /// means that locks are granted.

@@ -20,8 +20,8 @@ pub struct ReleaseRequest {
     pub name: String,
     /// The token of the grant.
     pub token: Secret,
-    /// For a lock that was taken with a `schedule`: how the run ended. `done` keeps its period from being run again.
-    /// Without it, neither a success nor a failure is recorded.
+    /// How the work ended, for the history. With a `schedule`, `done` keeps its period from being run again.
+    /// Without a result, neither a success nor a failure is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
     /// With the result `failed`: the exit code of the run's command, for the record.

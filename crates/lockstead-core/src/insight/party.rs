@@ -1,7 +1,7 @@
 //! The labels by which holds and waits are joined.
 //!
-//! Clients send their `host` and `pid`. Those of the command line are the calling shell's, which may start many `exec`s
-//! side by side. So it also sends `exec`: `PID:FENCE` for each `exec` around it and, from an `exec`, its own `PID`.
+//! Clients send their `host` and `pid`. The command line also sends
+//! `exec`: `PID:FENCE` for each `exec` around it and, from an `exec`, its own `PID`.
 
 use crate::name::{KeyName, Metadata, OwnerName};
 use crate::units::Fence;

@@ -172,8 +172,9 @@ impl Chains {
                     (None, &acquire.owner, &acquire.metadata)
                 }
             };
-            // Another waiter of the same lock would only name this holder again.
-            if hold.is_some() && chain.iter().any(|link: &Link| link.hold == hold) {
+            // A chain that has entered a cycle from outside comes round to that holder through another waiter.
+            if let Some(same) = chain.iter_mut().find(|link: &&mut Link| hold.is_some() && link.hold == hold) {
+                same.is_in_cycle |= hidden.is_in_cycle;
                 break;
             }
             let labels = labels.only(&LINK_LABELS);

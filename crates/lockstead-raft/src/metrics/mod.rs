@@ -99,7 +99,7 @@ impl ReplicaMetrics {
         Self {
             grants: Counter::default(),
             refusals,
-            wait_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 10)),
+            wait_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 14)),
             hold_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 14)),
             waits: WaitMetrics::default(),
             locks_max,

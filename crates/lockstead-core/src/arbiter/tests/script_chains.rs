@@ -56,7 +56,7 @@ fn a_chain_leads_to_the_holder_at_its_end() {
 fn a_cycle_is_flagged_once_it_has_lasted_and_comes_before_older_waits() {
     assert_eq!(chains(CROSSED, 4_999), ["B: B=q A=p", "A: A=p B=q"]);
     let lines = format!("r holds C; s waits C; t holds D; u waits D; {CROSSED}; t waits A");
-    assert_eq!(chains(&lines, 5_000), ["B: B=q! A=p!", "A: A=p! B=q!", "C: C=r", "D: D=t A=p B=q!"]);
+    assert_eq!(chains(&lines, 5_000), ["B: B=q! A=p!", "A: A=p! B=q!", "C: C=r", "D: D=t A=p! B=q!"]);
     assert_eq!((cycles(&lines, 4_999), cycles(&lines, 5_000)), (0, 1));
 }
 
