@@ -117,11 +117,17 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
         }
         "unlock" => {
             let guard = guards.remove(&key).expect("a guard is released once");
+            let reason = guard.ended().and_then(|ended| ended.reason.clone());
             match request.result.as_deref() {
                 Some("done") => guard.done().await?,
                 Some(_) => guard.failed().await?,
                 None if request.keep > 0.0 => guard.keep(Duration::from_secs_f64(request.keep)).await?,
-                None => guard.release().await?,
+                None => match (guard.release().await, reason) {
+                    (Err(ReleaseError::NotHolder), Some(reason)) => {
+                        Err(Failure::new("not_holder", &reason.escape_debug()))?
+                    }
+                    (released, _) => released?,
+                },
             }
             json!({})
         }
