@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use clap::Args;
+use lockstead_client::Freshness;
 use lockstead_client::api::{GetAnswer, Holder, LockState, Waiter};
-use lockstead_client::{Client, Freshness};
 use serde_json::Value;
 
 use crate::holders::chains::{self, Account};
-use crate::holders::{blockers, details, file_locks, hints, labels, sharing};
+use crate::holders::{details, file_locks, hints, labels, sharing};
 use crate::options::{ApiArgs, Backend, BackendArgs, client, hint_at_name};
 use crate::output::{Exit, Failure, Reader, Screen, Tone, duration_in_words, escaped, format_ms, quoted, say};
 use crate::runtime::{ask, block_on, print, print_json, print_text};
@@ -39,11 +39,10 @@ pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
             Backend::Directory(directory) => return get_on_file(&directory, &args.name, args.json).await,
         };
         let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
-        let client = client(&api.nodes)?;
-        let reply = ask(&api, client.lock_state(&args.name, freshness)).await?;
+        let reply = ask(&api, client(&api.nodes)?.lock_state(&args.name, freshness)).await?;
         match (&reply.outcome, args.json) {
             (_, true) => print(&reply.body).await?,
-            (Some(answer), false) => show(answer, &reply.body, &client).await?,
+            (Some(answer), false) => show(answer, &reply.body).await?,
             (None, false) => say_not_held(&args.name),
         }
         let is_held = reply.outcome.is_some_and(|answer| answer.held.holder_count > 0);
@@ -52,8 +51,9 @@ pub(crate) fn run(args: &GetArgs) -> Result<Exit, Failure> {
 }
 
 /// Shows a possible deadlock, then the lock, and then the chain of its blockers.
-async fn show(answer: &LockState, body: &[u8], client: &Client) -> Result<(), Failure> {
-    let cycle = cycle_of(answer, client).await;
+async fn show(answer: &LockState, body: &[u8]) -> Result<(), Failure> {
+    let start = answer.chain.iter().position(|link| link.possible_deadlock);
+    let cycle = start.map(|start| Account::of_cycle(&answer.chain[start..]));
     let is_chain = !answer.chain.is_empty() && !chains::is_cycle(&answer.chain);
     let chain = is_chain.then(|| Account::of_chain(&answer.name, &answer.chain));
     if let Some(screen) = Screen::of_stdout() {
@@ -65,17 +65,6 @@ async fn show(answer: &LockState, body: &[u8], client: &Client) -> Result<(), Fa
     print(description(answer, body).as_bytes()).await?;
     chain.iter().for_each(Account::say);
     Ok(())
-}
-
-/// The cycle that a lock is part of, or waits behind. A chain that leads into a cycle may lack its last link, so that
-/// cycle is looked up.
-async fn cycle_of(LockState { chain, .. }: &LockState, client: &Client) -> Option<Account> {
-    let start = chain.iter().position(|link| link.possible_deadlock)?;
-    let inside = match &chain[start].name {
-        Some(name) if start > 0 => blockers::look_up(name, client).await.flatten().map(|state| state.chain),
-        _ => None,
-    };
-    Some(Account::of_cycle(inside.as_deref().filter(|it| chains::is_cycle(it)).unwrap_or(&chain[start..])))
 }
 
 async fn get_on_file(directory: &Path, name: &str, json: bool) -> Result<Exit, Failure> {

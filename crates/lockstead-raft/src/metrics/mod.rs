@@ -66,7 +66,8 @@ pub(crate) struct WaitMetrics {
 impl WaitMetrics {
     pub(crate) fn set(&self, requests: usize, longest_wait_ms: Option<u64>, now: LocalTime) {
         self.requests.set(i64::try_from(requests).unwrap_or(i64::MAX));
-        self.oldest_since_ms.set(longest_wait_ms.map_or(i64::MAX, |ms| signed(now.0).saturating_sub(signed(ms))));
+        let since_ms = |waited_ms: u64| signed(now.0).saturating_sub(signed(waited_ms.max(1)));
+        self.oldest_since_ms.set(longest_wait_ms.map_or(i64::MAX, since_ms));
     }
 
     /// How many requests wait.
