@@ -116,20 +116,7 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
             json!({"lost": lost.is_ok(), "reason": reason(&guards[&key])})
         }
         "unlock" => {
-            let guard = guards.remove(&key).expect("a guard is released once");
-            let reason = guard.ended().and_then(|ended| ended.reason.clone());
-            match request.result.as_deref() {
-                Some("done") => guard.done().await?,
-                Some(_) => guard.failed().await?,
-                None if request.keep > 0.0 => guard.keep(Duration::from_secs_f64(request.keep)).await?,
-                None => match (guard.release().await, reason) {
-                    (Err(ReleaseError::NotHolder), Some(reason)) => {
-                        Err(Failure::new("not_holder", &reason.escape_debug()))?
-                    }
-                    (released, _) => released?,
-                },
-            }
-            json!({})
+            unlock(guards.remove(&key).expect("a guard is released once"), &request).await.map(|()| json!({}))?
         }
         "lock_many" | "held_many" | "unlock_many" => many(client, guards, request).await?,
         "burst" => burst(client, &request).await,
@@ -173,6 +160,19 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
         "break" => break_lock(client, request).await?,
         op => panic!("{op:?} is none of the things that can be done"),
     })
+}
+
+async fn unlock(guard: Guard, request: &Request) -> Result<(), Failure> {
+    let reason = guard.ended().and_then(|ended| ended.reason.clone());
+    match request.result.as_deref() {
+        Some("done") => Ok(guard.done().await?),
+        Some(_) => Ok(guard.failed().await?),
+        None if request.keep > 0.0 => Ok(guard.keep(Duration::from_secs_f64(request.keep)).await?),
+        None => match (guard.release().await, reason) {
+            (Err(ReleaseError::NotHolder), Some(reason)) => Err(Failure::new("not_holder", &reason.escape_debug())),
+            (released, _) => Ok(released?),
+        },
+    }
 }
 
 /// Opens, reads or closes the one watch.
