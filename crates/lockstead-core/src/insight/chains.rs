@@ -5,7 +5,8 @@
 //! struck off until nothing changes. So a cycle through a semaphore or a pool is no deadlock while another holder can go on.
 //!
 //! The threads of a process are one party, so a cycle is only a possible deadlock. These rules keep busy services out:
-//! - A client's own holds never make it stuck.
+//! - A client's own holds never make it stuck alone. Its own permits count only after a long wait, since threads often share a
+//!   semaphore.
 //! - A hold counts only if it is older than the wait, as it is if one thread has both.
 //! - A client with several waits surely has threads, so its waits have to last much longer.
 //!
@@ -149,12 +150,25 @@ impl<'a> Graph<'a> {
     ) -> Option<(Blocker, Option<usize>)> {
         let share = self.survey.waits[at].acquire.terms().share;
         let is_own = |client: Option<usize>| client.is_some() && client == self.clients[at];
+        let stuck_holds = |are_own: bool| {
+            queue
+                .holds
+                .clone()
+                .filter(move |hold| stuck_by[*hold].is_some() && is_own(self.holders[*hold][0]) == are_own)
+        };
+        let with = |load: Load, hold: usize| load.with(self.survey.holds[hold].terms().share);
         let mut load = Load::from(share);
-        for hold in queue.holds.clone().filter(|hold| stuck_by[*hold].is_some() && !is_own(self.holders[*hold][0])) {
-            load = load.with(self.survey.holds[hold].terms().share);
+        for hold in stuck_holds(false) {
+            load = with(load, hold);
             if !load.fits() {
                 return Some((Blocker::Hold(hold), stuck_by[hold]));
             }
+        }
+        if self.survey.waits[at].waiting_ms >= LASTING_AMONG_SEVERAL_MS
+            && let Some(hold) = stuck_holds(false).next()
+            && !stuck_holds(true).fold(load, with).fits()
+        {
+            return Some((Blocker::Hold(hold), stuck_by[hold]));
         }
         // If the holds are in its way too, it may be another thread of a holder that is well.
         let earlier = self.earlier_in_the_way(queue, at, load, |it| is_stuck[it] && !is_own(self.clients[it]));

@@ -80,6 +80,14 @@ fn a_semaphore_or_a_pool_is_stuck_only_if_no_other_holder_can_help() {
 }
 
 #[test]
+fn holders_that_each_want_another_permit_are_flagged_after_a_minute() {
+    let greedy = "p holds S of=2; q holds S of=2; p waits S of=2; q waits S of=2";
+    assert_eq!([cycles(greedy, 59_000), cycles(greedy, 61_000)], [0, 1]);
+    assert_eq!(cycles("p holds S of=2; q holds S of=2; p waits S of=2", 61_000), 0);
+    assert_eq!(cycles("p holds S of=2; p holds S of=2; p waits S of=2", 61_000), 0);
+}
+
+#[test]
 fn readers_deadlock_by_upgrading_and_behind_a_waiting_writer() {
     assert_eq!(cycles("p holds A shared; q holds A shared; p waits A; q waits A", 9_000), 1);
     let behind_a_writer = "p holds A shared; q holds B; w waits A; q waits A shared; p waits B";
