@@ -44,7 +44,7 @@ fn a_deadlock_of_nested_commands_is_named_once_and_a_pipe_keeps_its_lines() {
     eventually("get names it too", secs(20), || {
         terminal.fits("get b", 0).starts_with("This is a possible deadlock").then_some(())
     });
-    for line in ["get a", "list --long", "acquire a"] {
+    for line in ["get a", "list --long", "acquire a", "acquire a"] {
         let ran = words(&[api], line);
         assert!(!(ran.stdout + &ran.stderr).contains("exec="), "{line}");
     }
@@ -77,6 +77,9 @@ fn a_spare_host_is_a_standby_unless_the_holder_runs_an_earlier_period() {
     let shown = terminal.fits("waiting", 0);
     assert!(shown.lines().nth(1).unwrap().starts_with("hung ") && shown.matches("1 standby").count() == 2, "{shown}");
     must_contain(&terminal.fits("list", 0), &["3 locks, 1 waited for"]);
+    let inner =
+        run(&[api], &["exec", "outer", "--", LOCKSTEAD, "exec", "inner", "--", LOCKSTEAD, "get", "inner", "--json"]);
+    assert!(inner.stdout.contains("\"exec\"") && !inner.stdout.contains("standby"), "{inner:?}");
     let leader = words(&[api], "get leader").stdout;
     assert!(leader.ends_with(", standby\n") && !leader.contains("standby="), "{leader}");
 }

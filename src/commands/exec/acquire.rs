@@ -50,10 +50,9 @@ impl Request<'_> {
     }
 
     async fn acquire(&self, messages: &mut Messages) -> Result<Guard, Unacquired> {
-        // Inside another exec, a first try without a wait shows whether the enclosing exec blocks this one. As a
-        // standby's, it does not count as a refusal in `top`.
+        // Inside another exec, a first try without a wait shows whether the enclosing exec blocks this one.
         if !mark::enclosing_fences().is_empty() {
-            let tried = attempt(self.lock(hints::as_standby(self.labels())), messages, pending()).await;
+            let tried = attempt(self.lock(self.labels()), messages, pending()).await;
             let Err(Unacquired::Refused(NotAcquired::Held(refusal))) = &tried else { return tried };
             if let Some(name) = in_the_way::enclosing_lock(self.args, refusal, self.client).await {
                 return Err(Unacquired::Nested(name));
