@@ -116,7 +116,7 @@ fn scope(top: &TopAnswer, since: &str) -> String {
             )
         }
         _ if top.locks.is_empty() && top.prefixes.is_empty() => {
-            format!("Nothing was held or waited for since {since}.")
+            format!("No lock that matches was held or waited for since {since}.")
         }
         _ => format!("Counted since {since}."),
     }
