@@ -255,9 +255,10 @@ impl Watched {
         }
     }
 
-    /// Their holds, by name and then by fence. A hold of several locks comes once for each.
+    /// Their holds, by name and then by fence. A hold of several locks comes once for each, and a latch not at all.
     pub fn holds<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = (&'a LockKey, &'a Hold)> {
-        self.locks(table, "").flat_map(|(lock, holders)| holders.by_fence().map(move |hold| (lock, hold)))
+        let holds = self.locks(table, "").flat_map(|(lock, holders)| holders.by_fence().map(move |hold| (lock, hold)));
+        holds.filter(|(_, hold)| !hold.is_latch())
     }
 
     /// Those of them that are held and come after the name `after`, in order.

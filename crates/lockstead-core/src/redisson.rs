@@ -1,7 +1,7 @@
 //! The names that Redisson derives from the name of a lock.
 //!
 //! Its unlock script sets a *latch*: a short-lived key that stops a retried unlock from counting twice. A latch is an
-//! ordinary hold, but it needs no scope of its own, and lists leave it out.
+//! ordinary hold, but it needs no scope of its own, and lists, counts and watches leave it out.
 
 use crate::record::Hold;
 use crate::terms::Via;

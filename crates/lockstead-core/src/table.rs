@@ -69,6 +69,8 @@ pub struct Table {
     live_bytes: u64,
     /// Derived: the places that cooldowns take.
     cooldowns: usize,
+    /// Derived: the places that latches take.
+    latches: u64,
     /// Derived: the places that they take, one for each hold and each of its locks.
     places: u64,
     /// Derived: the places of those that were made with each key.
@@ -345,6 +347,12 @@ impl Table {
         self.cooldowns
     }
 
+    /// How many of these places belong to latches, which are no locks to a user.
+    #[must_use]
+    pub fn latches(&self) -> u64 {
+        self.latches
+    }
+
     /// When the hold-off ends; `None` once the log says that it has: a leader to come must not wait for it again.
     #[must_use]
     pub fn hold_off_end(&self) -> Option<LeaseTime> {
@@ -496,6 +504,7 @@ impl Table {
     /// Counts a copy. Only the one under the hold's first lock counts as a record.
     fn count_in(&mut self, hold: &Hold, is_first: bool) {
         self.places += 1;
+        self.latches += u64::from(hold.is_latch());
         self.cooldowns += usize::from(hold.cooldown.is_some());
         if let Some(key) = &hold.key {
             *self.of_keys.entry(key.clone()).or_default() += 1;
@@ -508,6 +517,7 @@ impl Table {
     /// Takes a copy that has left the slot of `lock` out of the counts and orders.
     fn forget(&mut self, lock: &LockKey, hold: &Hold, stated_at: u64) {
         self.places -= 1;
+        self.latches -= u64::from(hold.is_latch());
         self.cooldowns -= usize::from(hold.cooldown.is_some());
         if let Some(key) = &hold.key
             && let Some(count) = self.of_keys.get_mut(key)

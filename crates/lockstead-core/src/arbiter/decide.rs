@@ -455,7 +455,7 @@ impl<'a> RoundBuilder<'a> {
 
     /// Ends an expired hold. A hold with a delay becomes a cooldown, which keeps its locks taken for that long.
     pub(super) fn end_expired(&mut self, hold: Hold) {
-        self.expired += u64::from(hold.cooldown.is_none() && !hold.done);
+        self.expired += u64::from(hold.cooldown.is_none() && !hold.done && !hold.is_latch());
         self.end_run(&hold, RunResult::FailedAs(Failure::Expired));
         if hold.delay_ms > 0 {
             self.note_end(None);

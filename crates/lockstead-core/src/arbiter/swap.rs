@@ -11,6 +11,9 @@ use crate::swap::{Change, Found, Standing, Step, Swap};
 use crate::terms::{Extent, Via};
 use crate::units::{FENCE_MAX, Fence, Token, Ttl};
 
+/// Up to this many latches, that of a nested unlock needs no room. It frees none either, so a bound is needed.
+const LATCHES_BEYOND_LIMITS_MAX: u64 = 10_000;
+
 impl RoundBuilder<'_> {
     /// Checks that the swap is well formed, and that the caller may read these locks and make these changes. Returns
     /// the name of its API key, if it needs one.
@@ -95,9 +98,15 @@ impl RoundBuilder<'_> {
                 latches += u64::from(hold.is_latch());
             }
         }
-        // An end or a renewal is never refused, even above a limit that was lowered. Nor is an end that leaves a latch.
-        let ends = swap.steps.iter().filter(|step| step.change == Some(Change::End)).count() as u64;
-        let is_unlock = fences == latches && latches <= ends && self.view.last_fence().0 + fences <= FENCE_MAX.0;
+        // An end or a renewal is never refused, even above a limit that was lowered. Nor is an unlock that leaves a latch.
+        let has_room = self.view.table().latches() + latches <= LATCHES_BEYOND_LIMITS_MAX;
+        let unlocks = swap.steps.iter().filter(|step| match step.change {
+            Some(Change::End) => true,
+            Some(Change::Retime(..)) => has_room,
+            Some(Change::Take(..)) | None => false,
+        });
+        let is_unlock =
+            fences == latches && latches <= unlocks.count() as u64 && self.view.last_fence().0 + fences <= FENCE_MAX.0;
         if fences == 0 || is_unlock { Ok(()) } else { self.check_capacity(key, (fences, places, bytes)) }
     }
 

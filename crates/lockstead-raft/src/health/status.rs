@@ -16,7 +16,14 @@ impl Health {
         let (time, no_grant_before, founders, live_records, cooldowns, snapshot) = self.node.machine.with(|state| {
             let table = &state.table;
             let (time, no_grant_before, founders) = (table.time(), table.no_grant_before(), table.founders());
-            (time, no_grant_before, founders, table.places(), table.cooldowns(), state.snapshot_view())
+            (
+                time,
+                no_grant_before,
+                founders,
+                table.places() - table.latches(),
+                table.cooldowns(),
+                state.snapshot_view(),
+            )
         });
         let waits = Some(&self.node.metrics.waits).filter(|_| metrics.state.is_leader());
         let (tail_entries, tail_bytes) = self.node.log.tail_stats();

@@ -97,8 +97,9 @@ impl Snapshots {
 
     fn update_metrics(&self, last_made: Instant) {
         let (entries, bytes) = self.node.log.tail_stats();
-        let (live, live_bytes, snapshot) =
-            self.node.machine.with(|state| (state.table.places(), state.table.live_bytes(), state.snapshot_view()));
+        let (live, live_bytes, snapshot) = self.node.machine.with(|state| {
+            (state.table.places() - state.table.latches(), state.table.live_bytes(), state.snapshot_view())
+        });
         let figures = &self.node.metrics.compaction;
         figures.tail_entries.set(gauge(entries));
         figures.tail_bytes.set(gauge(bytes));

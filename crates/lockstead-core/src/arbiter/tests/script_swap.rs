@@ -153,6 +153,23 @@ fn the_latch_of_an_unlock_needs_neither_a_scope_nor_room() {
 }
 
 #[test]
+fn the_latch_of_a_nested_unlock_needs_no_room() {
+    check(
+        "level 2
+         1 key one new 1 acquire:L locks=1
+         2 swap a L,free,take=1000 by=1
+         3 swap b L,#1a,retime=1000 redisson_unlock_latch:{L}:1,free,take=500 by=1
+         4 swap c L,#1b,retime=1000 redisson_unlock_latch:{L}:2,free,take=500 redisson_unlock_latch:{L}:3,free,take=500 by=1
+         go
+         > log key one 1, L#1 until 1000, L#1 until 1000, redisson_unlock_latch:{L}:1#2 until 500
+         > 1 KeyChanged *
+         > 2 Swapped *
+         > 3 Swapped *
+         > 4 LocksOfKey limit 1 current 2",
+    );
+}
+
+#[test]
 fn the_largest_swaps_fit_into_their_batches() {
     let mut script = at_level_2();
     let labels = Metadata::parse(vec![("label".to_owned(), "x".repeat(3_000))]).unwrap();

@@ -188,7 +188,7 @@ impl<N: Node> Watcher<N> {
             return Ok(());
         };
         let may_read = shared.readable_by(&self.by);
-        for event in seen {
+        for event in seen.iter().filter(|event| !event.hold.is_latch()) {
             let holder = HolderView::for_reader(&event.hold, time, &may_read);
             chunk.extend([b"event: ", WatchedHold::event_of(event.change).as_bytes(), b"\ndata: "].concat());
             write_json(chunk, &WatchedHold::new(event.lock.name(), &holder, Some(event.change)));
