@@ -23,6 +23,7 @@ mod node;
 mod peer;
 mod replica;
 mod requests;
+mod scripts;
 #[doc(hidden)]
 pub mod sim;
 mod snapshots;
@@ -49,6 +50,7 @@ pub use metrics::LeaderWork;
 pub use node::LeaderView;
 pub use replica::Replica;
 pub use requests::{Reply, Undelivered};
+pub use scripts::ScriptCall;
 pub use snapshots::SnapshotError;
 pub use tls::{ADMIN_NAME, CertificateInfo, Expiry, NODE_NAME, Role, Tls, TlsError, certificates_in, expiry_of};
 pub use types::Member;

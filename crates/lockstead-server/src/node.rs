@@ -13,7 +13,8 @@ use lockstead_api::{
 use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
 use lockstead_raft::{
-    Feed, LeaderView, LeaderWork, NotReady, Replica, Reply, SnapshotError, SubmitError, Undelivered, wall_time,
+    Feed, LeaderView, LeaderWork, NotReady, Replica, Reply, ScriptCall, SnapshotError, SubmitError, Undelivered,
+    wall_time,
 };
 use prometheus_client::registry::Registry;
 
@@ -116,6 +117,14 @@ pub trait Locks: Clone + Send + Sync + 'static {
     /// As [`Replica::top`]. By default a node keeps no figures.
     fn top(&self, _ask: TopAsk, _time_left: Duration) -> impl Future<Output = Result<Option<Top>, SubmitError>> + Send {
         async { Ok(None) }
+    }
+
+    /// As [`Replica::offer_scripts`]. By default a node is alone.
+    fn offer_scripts(&self, _cache: impl Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync + 'static) {}
+
+    /// As [`Replica::call_script_caches`]. By default a node is alone.
+    fn call_script_caches(&self, _call: ScriptCall) -> impl Future<Output = Option<Vec<u8>>> + Send {
+        async { None }
     }
 }
 
@@ -302,6 +311,14 @@ impl Locks for Arc<Replica> {
 
     fn top(&self, ask: TopAsk, time_left: Duration) -> impl Future<Output = Result<Option<Top>, SubmitError>> + Send {
         Replica::top(self, ask, time_left)
+    }
+
+    fn offer_scripts(&self, cache: impl Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync + 'static) {
+        Replica::offer_scripts(self, cache);
+    }
+
+    fn call_script_caches(&self, call: ScriptCall) -> impl Future<Output = Option<Vec<u8>>> + Send {
+        Replica::call_script_caches(self, call)
     }
 }
 

@@ -5,6 +5,7 @@ mod failover;
 mod long_replies;
 mod pipelines;
 mod redisson;
+mod shared_scripts;
 
 use std::io::{BufRead as _, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -1,5 +1,7 @@
 //! The commands of Redisson's re-entrant lock, and the channels on which waiters are woken.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -75,6 +77,37 @@ fn a_lock_is_entered_twice_with_one_fence_and_a_repeated_unlock_counts_once() {
 }
 
 #[test]
+fn a_script_reads_the_fence_of_a_lock_that_is_held_already() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).start();
+    let mut redis = Redis::at(&mut cluster, 1);
+    let read = "return redis.call('lockstead.fence', KEYS[1], ARGV[1])";
+    assert_eq!([redis.lock("L", "me"), redis.call(&["EVAL", read, "1", "L", "other"])], ["$-1"; 2]);
+    assert_eq!(redis.call(&["EVAL", read, "1", "L", "me"]), redis.call(&["LOCKSTEAD.FENCE", "L", "me"]));
+    let take_and_read = format!("redis.call('set', KEYS[1], ARGV[1], 'px', 9000) {read}");
+    assert!(redis.call(&["EVAL", &take_and_read, "1", "M", "me"]).starts_with("-REFUSED a lock has its fencing token"));
+    redis.check("EXISTS M => :0");
+}
+
+#[test]
+fn a_latch_is_no_lock_for_an_unlock_at_the_limit_a_count_or_a_watch() {
+    let mut cluster = Setup::of(1).with_args(&[LISTEN, ["--locks-max", "1"]].concat()).start();
+    let (mut redis, api) = (Redis::at(&mut cluster, 1), cluster.api(1));
+    assert_eq!([redis.lock("L", "me"), redis.lock("L", "me"), redis.lock("L", "me")], ["$-1"; 3]);
+    assert_eq!(redis.unlock("L", "me", 1), ":0");
+    assert_eq!(api.read("/v1/admin/cluster").unwrap().must_be_ok().body["live_records"], 1);
+
+    let mut watch = TcpStream::connect(cluster.node(1).api_address).unwrap();
+    watch.set_read_timeout(Some(secs(30))).unwrap();
+    watch.write_all(b"GET /v1/locks/watch?prefix= HTTP/1.0\r\n\r\n").unwrap();
+    let mut data = BufReader::new(watch).lines().map(Result::unwrap).filter(|line| line.starts_with("data: "));
+    let state = data.next().unwrap();
+    assert!(state.contains(r#""name":"L""#) && !state.contains("latch"), "{state}");
+    assert_eq!([redis.unlock("L", "me", 2), redis.unlock("L", "me", 3)], [":0", ":1"]);
+    let next = data.find(|line| line.contains("latch") || line.contains("released")).unwrap();
+    assert!(next.contains(r#""name":"L""#), "{next}");
+}
+
+#[test]
 fn the_watchdog_renews_its_locks_although_some_keep_changing() {
     let mut cluster = Setup::of(1).with_args(&LISTEN).start();
     let (mut redis, is_done) = (Redis::at(&mut cluster, 1), Arc::new(AtomicBool::new(false)));
@@ -139,8 +172,22 @@ fn the_scope_of_a_lock_covers_its_channel_and_its_latch() {
     let mut cluster = setup.start();
     let door = Door { certs: certs.clone(), address: cluster.node(1).api_address };
     let key = door.run(&["key", "new", "app", "--allow", "acquire:app/*", "--locks-max", "1"]);
-    let [mut redis, mut waiter] = [(); 2].map(|()| Redis::over_tls(&mut cluster, &certs));
+    let [mut redis, mut waiter, mut changed] = [(); 3].map(|()| Redis::over_tls(&mut cluster, &certs));
+    let spring = door.run(&["key", "new", "spring", "--allow", "acquire:shop:*"]);
+    redis.check(&format!("AUTH {spring} => +OK"));
+    let unlock = "redis.call('del', KEYS[1]) return redis.call('publish', KEYS[2], KEYS[1])";
+    for channel in ["shop-channel", "shop-channel:shop:a"] {
+        redis.check("SET shop:a me EX 600 => +OK");
+        assert_eq!(redis.call(&["EVAL", unlock, "2", "shop:a", channel]), ":0");
+        let as_lock = redis.call(&["EVAL", "return redis.call('get', KEYS[2])", "2", "shop:a", channel]);
+        assert!(as_lock.starts_with("-NOPERM"), "{as_lock}");
+    }
     redis.check(&format!("AUTH {key} => +OK"));
+    changed.check(&format!(
+        "HELLO 3 AUTH default {key} => {{…
+         SUBSCRIBE redisson_lock__channel:{{app/b}} => [subscribe…
+         AUTH {spring} => +OK"
+    ));
     waiter.check(&format!(
         "AUTH {key} => +OK
          SUBSCRIBE redisson_lock__channel:{{salaries}} => -NOPERM…
@@ -151,4 +198,6 @@ fn the_scope_of_a_lock_covers_its_channel_and_its_latch() {
     door.run(&["key", "revoke", "app"]);
     door.run(&["exec", "app/a", "--", "true"]);
     assert_eq!(waiter.reply(), "", "the connection of a revoked key is closed");
+    door.run(&["exec", "app/b", "--", "true"]);
+    assert_eq!(changed.reply(), "", "a subscription ends with the key that allowed it");
 }

@@ -24,6 +24,7 @@ use lockstead_core::{
 use serde::{Deserialize, Serialize};
 
 use super::hello::{Advertised, NodeCard};
+use crate::scripts::ScriptCall;
 use crate::types::Member;
 
 /// A call from one node to another. All but `Lock`, `Lock2`, `Lock4` and `Locks` are safe to repeat.
@@ -82,6 +83,8 @@ pub(crate) enum PeerCall {
     Queues(QueuesAsk),
     /// Asks the leader for the locks with the highest figures.
     Top(TopAsk),
+    /// Asks something of a node's cache of Redis scripts.
+    Script(ScriptCall),
 }
 
 /// A field of a request, from level 4 on.
@@ -142,7 +145,9 @@ impl PeerCall {
             Self::Signs | Self::History { .. } => Level::THREE,
             Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
             Self::Locks(_, ops) => ops.iter().map(|(op, _)| op.level()).fold(Level::FOUR, Level::max),
-            Self::Dial(_) | Self::Promote(_) | Self::Standing | Self::Queues(_) | Self::Top(_) => Level::FOUR,
+            Self::Dial(_) | Self::Promote(_) | Self::Standing | Self::Queues(_) | Self::Top(_) | Self::Script(_) => {
+                Level::FOUR
+            }
         }
     }
 
@@ -235,6 +240,8 @@ pub(crate) enum PeerAnswer {
     Queues(QueueReport),
     /// The locks with the highest figures.
     Top(Top),
+    /// The source of the script that was asked for, if the node has it.
+    Script(Option<Vec<u8>>),
 }
 
 impl PeerAnswer {

@@ -251,6 +251,9 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Dial(2), "0e 02");
     check_call(PeerCall::Promote(2), "0f 02");
     check_call(PeerCall::Standing, "10");
+    check_call(PeerCall::Script(crate::ScriptCall::Keep(vec![7])), "14 00 01 07");
+    check_call(PeerCall::Script(crate::ScriptCall::Find(vec![7])), "14 01 01 07");
+    check_call(PeerCall::Script(crate::ScriptCall::Flush), "14 02");
     check_call(
         PeerCall::Queues(QueuesAsk { lock: Some(lock()), ..QueuesAsk::of_all(9) }),
         &format!("12 00 01 {LOCK} 09"),
@@ -437,6 +440,7 @@ fn answers_lie_in_these_bytes() {
     check(PeerAnswer::History(Some(vec![7])), "10 01 01 07");
     check(PeerAnswer::Dialed { answers: true }, "11 01");
     check(PeerAnswer::Standing(super::Standing { priority: 5, is_willing: true }), "12 05 01");
+    check(PeerAnswer::Script(Some(vec![7])), "16 01 01 07");
     let undecided = [NoDecision::NotLeader, NoDecision::NoQuorum, NoDecision::OutcomeUnknown, NoDecision::Founding];
     let each = undecided.map(Err).into_iter().chain([Ok((Outcome::Released, 5))]).collect();
     check(PeerAnswer::of_all(each), "13 05 0100 0101 0102 0103 00 04 05");

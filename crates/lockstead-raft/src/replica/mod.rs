@@ -33,6 +33,7 @@ use crate::members::Members;
 use crate::metrics::LeaderWork;
 use crate::node::{LeaderView, Node};
 use crate::requests::{Reply, Requests, Undelivered};
+use crate::scripts::{ScriptCall, SharedScripts};
 use crate::snapshots::{SnapshotError, Snapshots};
 use crate::vitals::VitalsPoll;
 
@@ -46,6 +47,7 @@ pub struct Replica {
     snapshots: Arc<Snapshots>,
     health: Arc<Health>,
     archive: Arc<Archive>,
+    scripts: SharedScripts,
     founder: Founder,
 }
 
@@ -137,6 +139,16 @@ impl Replica {
         time_left: Duration,
     ) -> impl Future<Output = Vec<Result<Undelivered<'_>, SubmitError>>> {
         self.requests.submit_batch(by, ops, time_left)
+    }
+
+    /// Lets `cache` answer the other nodes' calls about the scripts of Redis clients. Only the first cache counts.
+    pub fn offer_scripts(&self, cache: impl Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync + 'static) {
+        self.scripts.set_cache(Box::new(cache));
+    }
+
+    /// Calls the script caches of the other nodes, for up to a second. Returns the first source that one of them has.
+    pub async fn call_script_caches(&self, call: ScriptCall) -> Option<Vec<u8>> {
+        self.scripts.call_others(call).await
     }
 
     /// Reads this node's table at some moment after the call, so the read is linearizable. Waits up to `time_left`.

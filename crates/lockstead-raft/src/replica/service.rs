@@ -94,6 +94,7 @@ impl PeerService for Arc<Replica> {
             }
             PeerCall::Queues(ask) => self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues),
             PeerCall::Top(ask) => self.leader.top(ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Top),
+            PeerCall::Script(call) => self.scripts.answer(call),
             PeerCall::Raise(level) => self.members.raise(level, time_left).await,
             PeerCall::Mark(level) => {
                 self.node.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)

@@ -31,6 +31,7 @@ use crate::metrics::ReplicaMetrics;
 use crate::node::{DataDir, Node};
 use crate::peer::{CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position, RaftPort};
 use crate::requests::Requests;
+use crate::scripts::SharedScripts;
 use crate::snapshots::Snapshots;
 use crate::store::{LogStore, Machine, StateMachine};
 use crate::types::Member;
@@ -100,6 +101,7 @@ impl Replica {
             snapshots: Arc::new(Snapshots::new(node.clone(), leader.clone())),
             health: Arc::new(Health::new(node.clone(), vitals.clone(), leader.clone(), requests.clone())),
             archive: Arc::new(Archive::new(node.clone())),
+            scripts: SharedScripts::new(node.clone(), vitals.clone()),
             founder: Founder::new(node.clone()),
             node,
             vitals,

@@ -86,6 +86,13 @@ impl VitalsPoll {
         while polls.next().await.is_some() && !is_known() {}
     }
 
+    /// Whether a member has missed its last polls.
+    pub(crate) fn is_silent(&self, id: NodeId) -> bool {
+        let age = |reading: &Reading| Duration::from_micros(self.boottime_us().saturating_sub(reading.taken_us));
+        let silence_max = self.node.timing.answer() + POLL_AGAIN;
+        self.readings().get(&id).map_or(self.has_asked_all.load(Ordering::SeqCst), |reading| age(reading) > silence_max)
+    }
+
     /// The latest measurements of the members in `view`.
     pub(crate) fn of_members(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
         let (clocks, contacts) = (self.clocks(), self.node.contacts.get());

@@ -164,9 +164,9 @@ async fn a_subscription_reads_its_changes_only_in_its_turn() {
         )
         .unwrap();
     let turn = budgets.messages.turn(&Caller::Admin).await;
-    assert_eq!(subscriptions.messages(&node, &budgets.messages, &by).now_or_never(), None);
+    assert_eq!(subscriptions.messages((&node, &gate), &budgets.messages, &by).now_or_never(), None);
     drop(turn);
-    assert_eq!(subscriptions.messages(&node, &budgets.messages, &by).await, Some(Vec::new()));
+    assert_eq!(subscriptions.messages((&node, &gate), &budgets.messages, &by).await, Some(Vec::new()));
 }
 
 #[test]

@@ -17,6 +17,8 @@ const BURST: Duration = Duration::from_millis(10);
 pub(super) const LISTINGS_MAX: usize = 64;
 /// The most transactions with a long reply that run at a time.
 const LONG_REPLIES_MAX: usize = 4;
+/// The most calls to the script caches of other nodes at a time. They share the links with the requests for locks.
+const SCRIPT_CALLS_MAX: usize = 16;
 /// How long a command may wait for a permit.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
@@ -27,6 +29,7 @@ pub(super) struct Budgets {
     pub(super) messages: Pager,
     listings: Arc<Semaphore>,
     long_replies: Arc<Semaphore>,
+    script_calls: Arc<Semaphore>,
 }
 
 impl Budgets {
@@ -36,6 +39,7 @@ impl Budgets {
             messages: Pager::new(BYTES_PER_SECOND),
             listings: Arc::new(Semaphore::new(LISTINGS_MAX)),
             long_replies: Arc::new(Semaphore::new(LONG_REPLIES_MAX)),
+            script_calls: Arc::new(Semaphore::new(SCRIPT_CALLS_MAX)),
         }
     }
 
@@ -47,6 +51,11 @@ impl Budgets {
     /// Waits for the permit to make the long reply of a transaction.
     pub(super) async fn long_reply_permit(&self) -> Result<OwnedSemaphorePermit, Failure> {
         permit_of(&self.long_replies, "too many transactions with long replies are waiting").await
+    }
+
+    /// Waits for the permit to call the script caches of the other nodes.
+    pub(super) async fn script_call_permit(&self) -> Result<OwnedSemaphorePermit, Failure> {
+        permit_of(&self.script_calls, "too many clients load or look for scripts at this node").await
     }
 }
 

@@ -106,7 +106,13 @@ pub(super) fn check_object(name: &[u8]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether a key of a script is really a channel. Redisson passes it as a key, for the sake of Redis Cluster.
-pub(super) fn is_channel(key: &[u8]) -> bool {
-    key.starts_with(REDISSON_PREFIX.as_bytes())
+/// Whether one of the `keys` of a script is really a channel. Libraries pass it as a key, for the sake of Redis Cluster.
+/// Spring's comes after its lock.
+pub(super) fn is_channel(key: &[u8], keys: &[Vec<u8>]) -> bool {
+    let is_of_spring_lock = |lock: &[u8]| {
+        let own = key.strip_suffix(lock).and_then(|start| start.strip_suffix(b":"));
+        let registry = own.unwrap_or(key).strip_suffix(SPRING_SUFFIX.as_bytes());
+        registry.and_then(|registry| lock.strip_prefix(registry)).is_some_and(|rest| rest.starts_with(b":"))
+    };
+    key.starts_with(REDISSON_PREFIX.as_bytes()) || keys.first().is_some_and(|lock| is_of_spring_lock(lock))
 }

@@ -24,6 +24,7 @@ use super::input::{BUFFER_BYTES, Input, Patience};
 use super::key::Ttls;
 use super::refusal_log::RefusalLog;
 use super::resp::Reply;
+use super::script_sharing;
 use super::scripts::Scripts;
 use super::session::Session;
 use crate::config::ServerConfig;
@@ -44,7 +45,7 @@ pub(crate) struct Redis<N> {
     config: ServerConfig,
     gate: Arc<Gate<N>>,
     metrics: Arc<Metrics>,
-    scripts: Scripts,
+    scripts: Arc<Scripts>,
     budgets: Budgets,
     refusals: RefusalLog,
     unsent: Unsent,
@@ -61,7 +62,8 @@ enum Arrived {
 
 impl<N: Node> Redis<N> {
     pub(crate) fn start(node: N, config: ServerConfig, gate: Arc<Gate<N>>, metrics: Arc<Metrics>) -> io::Result<Self> {
-        let (scripts, budgets, refusals) = (Scripts::start()?, Budgets::new(), RefusalLog::new());
+        let (scripts, budgets, refusals) = (Arc::new(Scripts::start()?), Budgets::new(), RefusalLog::new());
+        script_sharing::offer(&node, Arc::clone(&scripts));
         Ok(Self {
             node,
             config,
@@ -119,15 +121,15 @@ impl<N: Node> Redis<N> {
             let in_all = (!session.is_admitted()).then_some(config.header_timeout);
             let reading = input.read(&mut stream, Patience { in_all, once_begun: config.body_timeout });
             let arrived = tokio::select! {
-                            biased;
-                            () = handle.close.cancelled() => return Ok(()),
-                            read = reading => Arrived::Input(read?),
-                            () = self.leader_lost.notified() => return stream.shutdown().await,
-                            messages = session.messages() => match messages {
-            Some(messages) => Arrived::Messages(messages),
-            None => return stream.shutdown().await,
-            },
-                        };
+                biased;
+                () = handle.close.cancelled() => return Ok(()),
+                read = reading => Arrived::Input(read?),
+                () = self.leader_lost.notified() => return stream.shutdown().await,
+                messages = session.messages() => match messages {
+                    Some(messages) => Arrived::Messages(messages),
+                    None => return stream.shutdown().await,
+                },
+            };
             let (replies, is_last) = match arrived {
                 Arrived::Messages(messages) => (messages, false),
                 Arrived::Input(Ok(())) => self.run_commands(&mut session, &mut input, client, handle).await?,

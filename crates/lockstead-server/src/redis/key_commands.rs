@@ -55,8 +55,9 @@ impl Draft {
                 if key.found.standing == Standing::Taken || key.value().is_none_or(|value| value.text != *text) {
                     return Ok(Reply::Nil);
                 }
-                let too_early =
-                    || Failure::refused("a lock has its fencing token only after the transaction that takes it");
+                let too_early = || {
+                    Failure::refused("a lock has its fencing token only after the script or transaction that takes it")
+                };
                 key.fence().map(|fence| Reply::number(fence.0)).ok_or_else(too_early)
             }
             ("select", [number]) => {

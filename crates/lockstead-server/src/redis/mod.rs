@@ -9,7 +9,7 @@
 //! | `session.rs`, `command.rs`, `transaction.rs`, `listing.rs` | the state of a connection, and its commands |
 //! | `subscriptions.rs`, `channels.rs`, `changes.rs` | messages that a lock is free |
 //! | `work.rs`, `draft.rs`, `key.rs`, `key_commands.rs`, `origin.rs` | the effect of a command on its keys |
-//! | `scripts.rs`, `lua/` | scripts |
+//! | `scripts.rs`, `script_sharing.rs`, `lua/` | scripts |
 //! | `decide.rs`, `renewal.rs`, `leader.rs` | swaps |
 //! | `budgets.rs` | the limits that all connections share |
 //! | `failure.rs`, `refusal_log.rs` | errors |
@@ -35,6 +35,7 @@ mod pattern;
 mod refusal_log;
 mod renewal;
 mod resp;
+mod script_sharing;
 mod scripts;
 mod session;
 mod subscriptions;

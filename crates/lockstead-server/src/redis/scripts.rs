@@ -68,15 +68,15 @@ impl Script {
         Self { source: source.to_vec(), adapted: lua::adapt(source), is_worth_a_guess: selects.into() }
     }
 
-    pub(super) fn source_bytes(&self) -> usize {
-        self.source.len()
+    pub(super) fn source(&self) -> &[u8] {
+        &self.source
     }
 }
 
 impl Invocation {
-    /// The keys that are locks.
+    /// The keys that are locks, as far as their names tell. The script may still use the others as locks.
     pub(super) fn locks(&self) -> impl Iterator<Item = &[u8]> {
-        self.keys.iter().map(Vec::as_slice).filter(|key| !is_channel(key))
+        self.keys.iter().map(Vec::as_slice).filter(|key| !is_channel(key, &self.keys))
     }
 }
 
@@ -97,7 +97,7 @@ impl Scripts {
         if source.len() > SOURCE_BYTES_MAX {
             return Err(Failure::refused("script: it is longer than 8 KiB"));
         }
-        let sha = format!("{:x}", Sha1::digest(source)).into_bytes();
+        let sha = sha_of(source);
         let mut kept = self.kept();
         if kept.len() >= KEPT_MAX
             && !kept.contains_key(&sha)
@@ -152,6 +152,11 @@ impl Scripts {
     fn kept(&self) -> MutexGuard<'_, Kept> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The SHA-1 by which clients name a script.
+pub(super) fn sha_of(source: &[u8]) -> Vec<u8> {
+    format!("{:x}", Sha1::digest(source)).into_bytes()
 }
 
 fn work(queue: &Mutex<Receiver<Evaluation>>) {

@@ -19,6 +19,7 @@ use super::listing::{Pages, Search};
 use super::lua::SIGNAL_PREFIX;
 use super::origin;
 use super::resp::{Reply, Version};
+use super::script_sharing::{Sharing, lacking};
 use super::scripts::Scripts;
 use super::subscriptions::Subscriptions;
 use super::transaction::{Queue, Watched};
@@ -95,11 +96,17 @@ impl<'a, N: Node> Session<'a, N> {
     /// As [`Subscriptions::messages`]. It is also `None` once the API key is no longer in force.
     pub(super) async fn messages(&mut self) -> Option<Vec<Reply>> {
         let Some(by) = &self.by else { return pending().await };
-        self.subscriptions.messages(self.node, &self.budgets.messages, by).await.filter(|_| self.caller().is_ok())
+        self.subscriptions
+            .messages((self.node, self.gate), &self.budgets.messages, by)
+            .await
+            .filter(|_| self.caller().is_ok())
     }
 
     /// Runs the first of these commands, and those behind it that can go to the leader with it. Returns their replies.
     pub(super) async fn replies(&mut self, commands: &[Command]) -> Vec<Reply> {
+        if lacking(self.scripts, &commands[0]).next().is_some() && self.caller().is_ok() {
+            Box::pin(self.sharing().fetch_for(&commands[0])).await;
+        }
         let replies = match self.pipeline(commands) {
             Some((by, works)) => self.decide(&by, &works).await,
             None => vec![Box::pin(self.run_alone(&commands[0])).await.unwrap_or_else(Reply::Error)],
@@ -118,7 +125,10 @@ impl<'a, N: Node> Session<'a, N> {
     fn pipeline(&self, commands: &[Command]) -> Option<(Caller, Vec<Work>)> {
         let by = self.caller().ok().filter(|_| self.queue.is_none() && !self.is_only_listening())?;
         let (mut works, mut used) = (Vec::new(), HashSet::new());
-        for call in commands.iter().map_while(|command| Call::new(self.database, command, self.scripts)) {
+        for command in commands {
+            // Only the script of the first command was fetched.
+            let has_to_wait = !works.is_empty() && lacking(self.scripts, command).next().is_some();
+            let Some(call) = Call::new(self.database, command, self.scripts).filter(|_| !has_to_wait) else { break };
             let keys = call.keys();
             if !works.is_empty() && (used.len() + keys.len() > STEPS_MAX || keys.iter().any(|key| used.contains(*key)))
             {
@@ -234,18 +244,21 @@ impl<'a, N: Node> Session<'a, N> {
                 Ok(Reply::ok())
             }
             ("client setname" | "client setinfo", _) => Ok(Reply::ok()),
-            ("script load", [source]) => Ok(Reply::Bulk(self.scripts.load(source)?.1)),
+            ("script load", [source]) => self.sharing().load(source).await.map(Reply::Bulk),
             ("script exists", [_, ..]) => {
                 Ok(Reply::Array(arguments.iter().map(|sha| Reply::number(self.scripts.find(sha).is_some())).collect()))
             }
             ("script flush", [] | [_]) => {
                 self.gate.check(by, Verb::Admin, Target::Cluster).await.map_err(Failure::of_api)?;
-                self.scripts.forget_all();
-                Ok(Reply::ok())
+                self.sharing().flush().await.map(|()| Reply::ok())
             }
             ("script load" | "script exists" | "script flush", _) => Err(Failure::wrong_arguments(command)),
             _ => Err(Failure::unknown_command(command)),
         }
+    }
+
+    fn sharing(&self) -> Sharing<'a, N> {
+        Sharing { node: self.node, scripts: self.scripts, budgets: self.budgets }
     }
 
     /// The caller, if its key is still in force as far as this node knows. The leader checks the key for each lock.

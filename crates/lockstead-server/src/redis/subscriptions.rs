@@ -27,6 +27,8 @@ struct Subscription {
     /// The name of the channel, or the pattern.
     name: Vec<u8>,
     is_pattern: bool,
+    /// The caller that may read its locks. The connection may have given another API key since.
+    by: Caller,
     database: u8,
     changes: Vec<Changes>,
     _permit: WaitPermit,
@@ -60,7 +62,8 @@ impl Subscriptions {
                 })?;
                 let changes = follow((node, gate), by, channel.locks(database)?)?;
                 let permit = gate.wait(sender, by, 1).map_err(Failure::of_api)?;
-                added.push(Subscription { name: name.clone(), is_pattern, database, changes, _permit: permit });
+                let (name, by) = (name.clone(), by.clone());
+                added.push(Subscription { name, is_pattern, by, database, changes, _permit: permit });
             }
             replies.push(confirmation(command, Reply::Bulk(name.clone()), self.0.len() + added.len()));
         }
@@ -85,8 +88,13 @@ impl Subscriptions {
     }
 
     /// Waits for changes, and returns their messages, which may be none. It is safe to cancel. `None` if changes were
-    /// missed: then the connection has to close, as that of a slow subscriber does in Redis.
-    pub(super) async fn messages(&mut self, node: &impl Locks, pager: &Pager, by: &Caller) -> Option<Vec<Reply>> {
+    /// missed, or the API key of their subscription is no longer in force: then the connection has to close, as in Redis.
+    pub(super) async fn messages<N: Locks>(
+        &mut self,
+        (node, gate): (&N, &Gate<N>),
+        pager: &Pager,
+        by: &Caller,
+    ) -> Option<Vec<Reply>> {
         let (mut owners, mut waits) = (Vec::new(), Vec::new());
         for (at, subscription) in self.0.iter_mut().enumerate() {
             for changes in &mut subscription.changes {
@@ -102,7 +110,9 @@ impl Subscriptions {
         let turn = pager.turn(by).await;
         // It goes to the end, so that a busy channel can't starve the others.
         self.0[ready..].rotate_left(1);
-        let messages = self.0.last_mut()?.messages(node)?;
+        let subscription = self.0.last_mut()?;
+        let messages = subscription.messages(node)?;
+        gate.check_in_force(&subscription.by).ok()?;
         turn.spend(messages.iter().map(Reply::bytes).sum::<usize>() as u64);
         Some(messages)
     }

@@ -59,7 +59,7 @@ impl Queue {
         if self.scripts.iter().any(|known| Arc::ptr_eq(known, &invocation.script)) {
             return Ok(());
         }
-        if self.scripts.iter().chain([&invocation.script]).map(|script| script.source_bytes()).sum::<usize>()
+        if self.scripts.iter().chain([&invocation.script]).map(|script| script.source().len()).sum::<usize>()
             > BYTES_MAX
         {
             return Err(Failure::refused("the different scripts of a transaction have at most 128 KiB"));

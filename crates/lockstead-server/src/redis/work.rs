@@ -61,7 +61,7 @@ impl Call {
     pub(super) fn keys(&self) -> Vec<&[u8]> {
         match self {
             Self::Command(_, command) => command.keys().collect(),
-            Self::Script(_, invocation) => invocation.locks().collect(),
+            Self::Script(_, invocation) => invocation.keys.iter().map(Vec::as_slice).collect(),
             Self::Answered(_) => Vec::new(),
         }
     }

@@ -208,10 +208,17 @@ fn cpu_time() -> Duration {
 impl Reach<'_> {
     /// Runs the command that a script has passed to `redis.call` or `redis.pcall`.
     fn run(&mut self, parts: &[Value]) -> Result<Reply, Failure> {
-        let command = command_of(parts)?;
+        self.run_command(&command_of(parts)?).map_err(|failure| match failure {
+            // Redis's words would be taken for the reply to `EVALSHA` itself, which Redisson then repeats for ever.
+            Failure::Unsupported(why) => Failure::Refused(format!("script: {why}")),
+            failure => failure,
+        })
+    }
+
+    fn run_command(&mut self, command: &Command) -> Result<Reply, Failure> {
         match (command.name.as_str(), &command.arguments[..]) {
             ("lpush", [list, _]) if list.starts_with(SIGNAL_PREFIX) => return Ok(Reply::Integer(1)),
-            (name, _) if name == "lockstead.fence" || !matches!(command.kind()?, Kind::OnDraft(_)) => {
+            (name, _) if !matches!(command.kind()?, Kind::OnDraft(_)) => {
                 return Err(Failure::unknown_command(name));
             }
             _ => {}
@@ -224,7 +231,7 @@ impl Reach<'_> {
                 self.draft.include(self.invocation.locks())?;
             }
         }
-        self.draft.run(&command)
+        self.draft.run(command)
     }
 }
 
