@@ -142,11 +142,14 @@ groups:
           sum by (cluster) (rate(lockstead_http_requests_total{job="lockstead", route=~"/v1/locks/.+", code="503"}[1m]))
             / sum by (cluster) (rate(lockstead_http_requests_total{job="lockstead", route=~"/v1/locks/.+"}[1m]))
             > 0.05
+          or sum by (cluster) (rate(lockstead_redis_commands_total{job="lockstead", result="unavailable"}[1m]))
+            / sum by (cluster) (rate(lockstead_redis_commands_total{job="lockstead"}[1m]))
+            > 0.05
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.cluster }}: {{ $value | humanizePercentage }} of the requests for locks end in 503"
+          summary: "{{ $labels.cluster }}: {{ $value | humanizePercentage }} of the requests for locks end in 503, or in LOADING at the Redis port"
           runbook: docs/operations.md#locks-not-served
 
       - alert: LocksteadNotReady

@@ -462,8 +462,26 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: main}
             exp_annotations:
-              summary: "main: 10% of the requests for locks end in 503"
+              summary: "main: 10% of the requests for locks end in 503, or in LOADING at the Redis port"
               runbook: docs/operations.md#locks-not-served
+
+  - name: a tenth of the Redis commands finds no leader, beside much more HTTP; then only clients err
+    interval: 15s
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x60"
+      - series: lockstead_http_requests_total{job="lockstead", cluster="main", instance="a:1", route="/v1/locks/acquire", code="200"}
+        values: "0+100000x60"
+      - series: lockstead_redis_commands_total{job="lockstead", cluster="main", instance="a:1", command="set", result="error"}
+        values: "0+900x60"
+      - series: lockstead_redis_commands_total{job="lockstead", cluster="main", instance="a:1", command="evalsha", result="unavailable"}
+        values: "0+100x20 2000x40"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m30s
+        exp_samples: [{labels: '{alertname="LocksteadUnavailable"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
 
   - name: one node is not ready; another is again in between, a third is a learner
     interval: 15s
