@@ -57,6 +57,37 @@
       </dependencies>
     </profile>
     <profile>
+      <id>boot</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.springframework.boot</groupId>
+          <artifactId>spring-boot-data-redis</artifactId>
+          <version>4.2.0</version>
+        </dependency>
+        <dependency>
+          <groupId>org.springframework.boot</groupId>
+          <artifactId>spring-boot-autoconfigure</artifactId>
+          <version>4.2.0</version>
+        </dependency>
+        <dependency>
+          <groupId>org.springframework.integration</groupId>
+          <artifactId>spring-integration-redis</artifactId>
+          <version>7.2.0</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <!-- After NOSCRIPT it loads a script on one connection, and runs it on another. -->
+    <profile>
+      <id>redisson-3.50</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.redisson</groupId>
+          <artifactId>redisson</artifactId>
+          <version>3.50.0</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>redisson-3</id>
       <dependencies>
         <dependency>
