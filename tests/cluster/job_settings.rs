@@ -1,5 +1,7 @@
 //! Scheduled jobs that are declared, paused, guessed into a wrong zone, and named in the metrics.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use crate::harness::api::Api;
@@ -103,6 +105,19 @@ fn a_resumption_names_the_periods_that_the_pause_excuses() {
     let resumed = resume();
     let first = resumed.body["first_excused"].as_str();
     assert!(first.is_none_or(|first| first == declared.string("next_period")), "{resumed:?} after {declared:?}");
+}
+
+#[test]
+fn a_declaration_just_before_a_period_names_that_period_as_the_next() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let mut periods = BTreeSet::new();
+    while periods.len() < 3 {
+        let declared = declare(&api, &json!({"name": "J", "schedule": "* * * * * *"})).must_be_ok();
+        let later = job(&api, "J");
+        assert!(Some(declared.string("next_period")) <= later["next_period"].as_str(), "{declared:?}, then {later}");
+        periods.insert(declared.string("next_period").to_owned());
+    }
 }
 
 #[test]

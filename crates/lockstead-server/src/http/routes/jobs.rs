@@ -98,7 +98,9 @@ async fn declare<N: Locks>(
         return setting_decided(&lock, reply);
     }
     let zone = run.due.schedule.zone.as_str();
-    Ok(response::ok(&DeclareJobAnswer::new(lock.name(), zone, run.period.ends, run.warnings)))
+    // A run's period may be about to begin, because timers fire early.
+    let next_period = if run.period.begins > run.due.at { run.period.begins } else { run.period.ends };
+    Ok(response::ok(&DeclareJobAnswer::new(lock.name(), zone, next_period, run.warnings)))
 }
 
 async fn pause<N: Locks>(
