@@ -7,7 +7,7 @@ use crate::{code_lines, read, root, sources};
 const RAFT: &str = "crates/lockstead-raft/src";
 
 /// The folders and loose files, from the bottom up. Each names only those before it.
-const ROOMS: [&str; 23] = [
+const ROOMS: [&str; 24] = [
     "types",
     "error",
     "metrics",
@@ -25,6 +25,7 @@ const ROOMS: [&str; 23] = [
     "requests",
     "members",
     "snapshots",
+    "scripts",
     "archive",
     "lifecycle",
     "health",

@@ -48,9 +48,9 @@ pub use lifecycle::{
 };
 pub use metrics::LeaderWork;
 pub use node::LeaderView;
+pub use peer::ScriptCall;
 pub use replica::Replica;
 pub use requests::{Reply, Undelivered};
-pub use scripts::ScriptCall;
 pub use snapshots::SnapshotError;
 pub use tls::{ADMIN_NAME, CertificateInfo, Expiry, NODE_NAME, Role, Tls, TlsError, certificates_in, expiry_of};
 pub use types::Member;

@@ -6,26 +6,14 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use serde::{Deserialize, Serialize};
 
 use crate::consensus::members;
 use crate::node::Node;
-use crate::peer::{PeerAnswer, PeerCall};
+use crate::peer::{PeerAnswer, PeerCall, ScriptCall};
 use crate::vitals::VitalsPoll;
 
 /// A client waits for these calls, and Redisson gives a command 3 s.
 const CALL_TIME_MAX: Duration = Duration::from_secs(1);
-
-/// What one node asks of the script caches of the others.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ScriptCall {
-    /// Keep the script with this source.
-    Keep(Vec<u8>),
-    /// Return the source of the script with this SHA-1.
-    Find(Vec<u8>),
-    /// Forget all scripts.
-    Flush,
-}
 
 /// The cache of this node. It returns a source only for [`ScriptCall::Find`].
 pub(crate) type Cache = Box<dyn Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync>;

@@ -24,7 +24,6 @@ use lockstead_core::{
 use serde::{Deserialize, Serialize};
 
 use super::hello::{Advertised, NodeCard};
-use crate::scripts::ScriptCall;
 use crate::types::Member;
 
 /// A call from one node to another. All but `Lock`, `Lock2`, `Lock4` and `Locks` are safe to repeat.
@@ -85,6 +84,17 @@ pub(crate) enum PeerCall {
     Top(TopAsk),
     /// Asks something of a node's cache of Redis scripts.
     Script(ScriptCall),
+}
+
+/// What one node asks of the script caches of the others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScriptCall {
+    /// Keep the script with this source.
+    Keep(Vec<u8>),
+    /// Return the source of the script with this SHA-1.
+    Find(Vec<u8>),
+    /// Forget all scripts.
+    Flush,
 }
 
 /// A field of a request, from level 4 on.

@@ -32,6 +32,7 @@ mod fakes;
 #[cfg(test)]
 mod golden_tests;
 
+pub use calls::ScriptCall;
 pub(crate) use calls::{
     Fitness, NoDecision, OpExtra, PeerAnswer, PeerCall, PeerService, Restated, Signs, Standing, Vitals,
 };

@@ -32,8 +32,9 @@ use crate::lifecycle::{Backup, Begun, Founder, NewLineage, RestoreError};
 use crate::members::Members;
 use crate::metrics::LeaderWork;
 use crate::node::{LeaderView, Node};
+use crate::peer::ScriptCall;
 use crate::requests::{Reply, Requests, Undelivered};
-use crate::scripts::{ScriptCall, SharedScripts};
+use crate::scripts::SharedScripts;
 use crate::snapshots::{SnapshotError, Snapshots};
 use crate::vitals::VitalsPoll;
 
