@@ -1,0 +1,203 @@
+package lockstead;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.nio.ByteBuffer;
+import java.nio.CharBuffer;
+import java.security.SecureRandom;
+import java.time.Instant;
+import java.util.HashMap;
+import java.util.HexFormat;
+import java.util.Map;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One acquire, from the caller's call to a grant or an error.
+ *
+ * <ol>
+ *   <li>All requests have the same request ID, so that together they get at most one grant.
+ *   <li>If the cluster may have a grant, a wait or a place for that ID that the caller doesn't get,
+ *       the ID is cancelled and never used again.
+ * </ol>
+ */
+final class Acquisition {
+  private static final long POLL_MS_MAX = 5_000;
+  private static final long LATE_MS_MAX = 300_000;
+  private static final int LABEL_BYTES_MAX = 256;
+  private static final SecureRandom RANDOM = new SecureRandom();
+
+  private final Engine engine;
+  private final Claim claim;
+  private final Map<String, Object> fields;
+  private final long begunMs = Clock.nowMs();
+  private final long waitUntilMs;
+  private final long deadlineMs;
+  private boolean isContinued;
+
+  /** The leader keeps a place in the queue for the present request ID. */
+  private boolean hasPlace;
+
+  /** A nested acquire sends no labels, because they would replace those of the outer one. */
+  Acquisition(Engine engine, Claim claim, Owners.Entry owner) {
+    this.engine = engine;
+    this.claim = claim;
+    LockOptions options = claim.options();
+    waitUntilMs = begunMs + options.waitMs();
+    deadlineMs = waitUntilMs + engine.cluster.timeoutMs;
+    fields = claim.target();
+    fields.putAll(options.fields());
+    if (options.keepMs() > 0) {
+      fields.put("unless_done", true);
+    }
+    if (options.has("schedule")) {
+      fields.putAll(options.has("zone") ? Map.of() : Host.zone());
+      fields.putIfAbsent("at", Instant.now().toString());
+    }
+    if (!owner.isHeld()) {
+      Map<String, String> labels = new HashMap<>(engine.labels);
+      labels.putAll(options.labels());
+      labels.replaceAll((name, value) -> shorten(value));
+      fields.put("metadata", labels);
+    }
+  }
+
+  private static String shorten(String value) {
+    CharBuffer text = CharBuffer.wrap(value);
+    if (3 * value.length() <= LABEL_BYTES_MAX) {
+      return value;
+    }
+    UTF_8.newEncoder().encode(text, ByteBuffer.allocate(LABEL_BYTES_MAX), true);
+    return value.substring(0, text.position());
+  }
+
+  /** Returns a grant whose deadline has not passed. */
+  Reply run() throws InterruptedException {
+    boolean isQuiet = engine.admission.begin();
+    try {
+      while (true) {
+        Reply granted = runWithNewId(isQuiet);
+        if (granted != null) {
+          return granted;
+        }
+        if (Clock.nowMs() >= deadlineMs) {
+          throw new UnavailableException(
+              "each grant arrived after its time was over: raise the ttl");
+        }
+      }
+    } finally {
+      engine.admission.end();
+    }
+  }
+
+  /** Returns null if the grant came too late. */
+  private @Nullable Reply runWithNewId(boolean isQuiet) throws InterruptedException {
+    byte[] random = new byte[16];
+    RANDOM.nextBytes(random);
+    String requestId = HexFormat.of().formatHex(random);
+    fields.put("request_id", requestId);
+    Call call = new Call(engine.cluster, deadlineMs);
+    Reply granted = null;
+    boolean isLate = false;
+    try {
+      Reply reply = poll(call, isQuiet);
+      Job.logWarnings(claim.name(), reply.body());
+      if (!reply.isSuccess()) {
+        throw refusal(reply);
+      }
+      isLate = reply.deadlineMs() <= Clock.nowMs();
+      granted = isLate ? null : reply;
+      return granted;
+    } finally {
+      if (isLate || hasPlace || call.mayHaveTakenEffect()) {
+        cancel(requestId, granted);
+      }
+    }
+  }
+
+  /**
+   * Asks until the lock is granted, the wait is over, or the cluster refuses for another reason.
+   */
+  private Reply poll(Call call, boolean isQuiet) throws InterruptedException {
+    // A busy client first tries without a wait, so that a free lock needs no connection of its own.
+    Reply reply =
+        isQuiet && Clock.nowMs() < waitUntilMs
+            ? call.ask(() -> request(POLL_MS_MAX))
+            : engine.admission.admit(deadlineMs, () -> call.ask(() -> request(0)));
+    for (boolean hasChecked = false; ; reply = call.ask(() -> request(POLL_MS_MAX))) {
+      hasPlace = reply.is("held") && isContinued;
+      boolean hasWaited = Clock.nowMs() - begunMs >= Math.min(claim.options().waitMs() / 2, 1_000);
+      if (reply.is("held") && claim.options().waitMs() > 0 && hasWaited && !hasChecked) {
+        hasChecked = true;
+        warnIfWaitingForItself();
+      }
+      if (!hasPlace) {
+        return reply;
+      }
+    }
+  }
+
+  private Request request(long pollMsMax) {
+    long nowMs = Clock.nowMs();
+    long leftMs = Math.max(waitUntilMs - nowMs, 0);
+    long waitMs = Math.min(leftMs, pollMsMax);
+    Map<String, Object> body = new HashMap<>(fields);
+    body.put("wait_ms", waitMs);
+    body.put("queued_ms", nowMs - begunMs);
+    isContinued = leftMs > waitMs;
+    if (isContinued) {
+      body.put("continued", true);
+    }
+    return Request.acquire(body);
+  }
+
+  private void cancel(String requestId, @Nullable Reply granted) {
+    Map<String, Object> body = claim.target();
+    body.put("request_id", requestId);
+    // The program may exit right after this call, so give the cancel a moment.
+    long waitMs = 500 + 4 * engine.cluster.roundTripMs();
+    if (granted != null) {
+      body.put("except_fence", granted.body().number("fence"));
+      waitMs = Math.min(waitMs, (granted.deadlineMs() - Clock.nowMs()) / 8);
+    }
+    engine.chores.add(claim.name(), new Request("/v1/locks/cancel", body, json -> true), waitMs);
+  }
+
+  private LocksteadException refusal(Reply reply) {
+    Json error = reply.body();
+    if (reply.is("already_done")) {
+      String job = "the job " + Text.quote(claim.name()) + " is already done, but ";
+      error
+          .optional("other_schedule")
+          .ifPresent(
+              other ->
+                  Log.warn(
+                      job
+                          + "it last ran with the schedule "
+                          + Text.quote(other)
+                          + ": use the same one on all hosts"));
+      if (error.number("late_ms") > LATE_MS_MAX && !claim.options().has("at")) {
+        Log.warn(
+            job
+                + "it was started "
+                + Text.length(error.number("late_ms"))
+                + " into its period: check that the schedule matches its timer");
+      }
+    }
+    // After a restore the cluster says "held" although nobody has the lock.
+    boolean isHeld =
+        reply.is("already_done")
+            || reply.is("done")
+            || (reply.is("held") && error.number("hold_off_ms") == 0);
+    return isHeld ? new HeldException(claim, reply) : reply.exception();
+  }
+
+  private void warnIfWaitingForItself() {
+    if (!claim.fitsBeside(engine.renewer.leasesOf(Thread.currentThread()))) {
+      Log.warn(
+          "the lock "
+              + Text.quote(claim.name())
+              + " is already held by this thread, which now waits for itself:"
+              + " use reentrantLock, or give both calls the same owner and terms");
+    }
+  }
+}

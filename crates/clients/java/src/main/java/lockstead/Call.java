@@ -1,0 +1,206 @@
+package lockstead;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.Supplier;
+import java.util.stream.Collectors;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Retries and failover: asks node after node until one gives a definite response. It runs in the
+ * caller's thread.
+ *
+ * <ol>
+ *   <li>A request that waits at a node has one copy at a time. Any other gets a further copy after
+ *       a second of silence, and the first definite response wins.
+ *   <li>No copy starts after the deadline, but those that are open are heard out.
+ *   <li>No copy is open when {@link #ask} ends.
+ * </ol>
+ */
+final class Call {
+  private static final long SILENCE_MS = 1_000;
+  private static final long PAUSE_MS_MIN = 100;
+  private static final long PAUSE_MS_MAX = 1_000;
+
+  /** The longest sleep, so that the call soon sees new addresses, a suspend or a closed client. */
+  private static final long LOOK_MS = 250;
+
+  private final Cluster cluster;
+  private final long deadlineMs;
+  private final Map<Node, Tries> tries = new HashMap<>();
+  private final Map<CompletableFuture<Reply>, Node> open = new HashMap<>();
+  private final BlockingQueue<CompletableFuture<Reply>> ended = new LinkedBlockingQueue<>();
+  private long pollLateMs;
+  private boolean mayHaveTakenEffect;
+  private boolean hasWarned;
+
+  /** This call's tries at one node. */
+  private static final class Tries {
+    long nextAtMs;
+    long pauseMs = PAUSE_MS_MIN;
+    @Nullable Reply lastFailure;
+  }
+
+  Call(Cluster cluster, long deadlineMs) {
+    this.cluster = cluster;
+    this.deadlineMs = deadlineMs;
+    pollLateMs = Math.max(SILENCE_MS, 3 * cluster.roundTripMs());
+  }
+
+  /** A call with the client's timeout. */
+  Call(Cluster cluster) {
+    this(cluster, Clock.nowMs() + cluster.timeoutMs);
+  }
+
+  /** Whether any copy so far has ended without a response. */
+  boolean mayHaveTakenEffect() {
+    return mayHaveTakenEffect;
+  }
+
+  Reply ask(Request request) throws InterruptedException {
+    return ask(() -> request);
+  }
+
+  /**
+   * Returns a success or a refusal. Each copy is made just before it is sent.
+   *
+   * @throws UnavailableException if no node has given one in time
+   */
+  Reply ask(Supplier<Request> copies) throws InterruptedException {
+    if (Thread.interrupted()) {
+      throw new InterruptedException();
+    }
+    tries.clear();
+    try {
+      return untilDefinite(copies);
+    } finally {
+      mayHaveTakenEffect |= !open.isEmpty();
+      open.keySet().forEach(copy -> copy.cancel(false));
+      open.clear();
+    }
+  }
+
+  private Reply untilDefinite(Supplier<Request> copies) throws InterruptedException {
+    long begunMs = Clock.nowMs();
+    long nextCopyAtMs = 0;
+    for (boolean isFirst = true; ; isFirst = false) {
+      cluster.checkOpen();
+      long nowMs = Clock.nowMs();
+      boolean hasTime = isFirst || nowMs < deadlineMs;
+      if (!hasTime && open.isEmpty()) {
+        return giveUp();
+      }
+      if (hasTime && nowMs >= nextCopyAtMs) {
+        nextCopyAtMs = sendCopy(copies, nowMs);
+      }
+      CompletableFuture<Reply> copy =
+          ended.poll(hasTime ? Math.min(nextCopyAtMs - nowMs, LOOK_MS) : LOOK_MS, MILLISECONDS);
+      if (copy == null || open.remove(copy) == null) {
+        continue;
+      }
+      Reply reply = copy.join();
+      if (reply.isDefinite()) {
+        return reply;
+      }
+      noteFailure(reply);
+      if (open.isEmpty() && isHopeless(Clock.nowMs() - begunMs)) {
+        return giveUp();
+      }
+      if (!hasWarned
+          && nowMs - begunMs > cluster.timeoutMs
+          && deadlineMs - nowMs > cluster.timeoutMs) {
+        hasWarned = true;
+        Log.warn("no node responds, and the client goes on trying: " + troubles());
+      }
+      nextCopyAtMs = 0;
+    }
+  }
+
+  /** Sends a copy to the node whose turn it is, if any is ready. Returns when to come back. */
+  private long sendCopy(Supplier<Request> copies, long nowMs) {
+    if (!open.isEmpty()) {
+      open.values().forEach(Node::noteTrouble);
+    }
+    Node node =
+        Collections.min(cluster.nodes(), Comparator.comparingLong(each -> readyAtMs(each, nowMs)));
+    if (readyAtMs(node, nowMs) > nowMs) {
+      return Math.min(readyAtMs(node, nowMs), nowMs + LOOK_MS);
+    }
+    Request request = copies.get();
+    long waitMs = request.waitMs();
+    long lateMs = Transport.RESPONSE_MS_MAX;
+    if (waitMs > 0 && nowMs + waitMs + pollLateMs < deadlineMs) {
+      lateMs = Math.min(pollLateMs, lateMs);
+    }
+    triesAt(node).nextAtMs = nowMs + (SILENCE_MS << Collections.frequency(open.values(), node));
+    CompletableFuture<Reply> copy = cluster.send(node, request, waitMs + lateMs);
+    open.put(copy, node);
+    copy.whenComplete((reply, cancelled) -> ended.add(copy));
+    return waitMs > 0 ? Long.MAX_VALUE : nowMs + SILENCE_MS;
+  }
+
+  private long readyAtMs(Node node, long nowMs) {
+    return Math.max(triesAt(node).nextAtMs, node.busyUntilMs > nowMs ? node.busyUntilMs : 0);
+  }
+
+  private Tries triesAt(Node node) {
+    return tries.computeIfAbsent(node, any -> new Tries());
+  }
+
+  private void noteFailure(Reply reply) {
+    Log.debug("trying again after " + reply);
+    long nowMs = Clock.nowMs();
+    mayHaveTakenEffect |= reply.mayHaveTakenEffect();
+    if (nowMs - reply.sentMs() >= pollLateMs) {
+      pollLateMs = Math.min(2 * pollLateMs, Transport.RESPONSE_MS_MAX);
+    }
+    Tries tried = triesAt(reply.node());
+    tried.lastFailure = reply;
+    tried.nextAtMs = nowMs + ThreadLocalRandom.current().nextLong(tried.pauseMs / 2, tried.pauseMs);
+    tried.pauseMs = Math.min(2 * tried.pauseMs, PAUSE_MS_MAX);
+  }
+
+  /** Whether the last failures of all nodes show a mistake that more time won't cure. */
+  private boolean isHopeless(long triedMs) {
+    Set<Reply.Kind> kinds = new HashSet<>();
+    for (Node node : cluster.nodes()) {
+      Reply failure = triesAt(node).lastFailure;
+      kinds.add(failure == null ? Reply.Kind.UNKNOWN : failure.kind());
+    }
+    if (kinds.contains(Reply.Kind.UNKNOWN) || kinds.contains(Reply.Kind.BUSY)) {
+      return false;
+    }
+    return kinds.contains(Reply.Kind.LOCAL_REFUSAL)
+        || kinds.equals(Set.of(Reply.Kind.MISCONFIGURED))
+        || (kinds.contains(Reply.Kind.STRANGER)
+            && !cluster.hasAnswered()
+            && triedMs >= cluster.timeoutMs);
+  }
+
+  private Reply giveUp() {
+    for (Node node : cluster.endpoints()) {
+      Reply failure = triesAt(node).lastFailure;
+      if (failure != null && failure.kind() == Reply.Kind.LOCAL_REFUSAL) {
+        return failure;
+      }
+    }
+    throw new UnavailableException("no node has responded: " + troubles());
+  }
+
+  private String troubles() {
+    return cluster.nodes().stream()
+        .map(node -> Objects.toString(triesAt(node).lastFailure, node.url + ": not asked"))
+        .collect(Collectors.joining("; "));
+  }
+}

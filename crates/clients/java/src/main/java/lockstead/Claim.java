@@ -1,0 +1,109 @@
+package lockstead;
+
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.Set;
+import java.util.stream.Stream;
+
+/**
+ * The locks and the terms that an acquire asks for, checked.
+ *
+ * @param names in the user's order
+ * @param isPool whether any one of the names will do
+ */
+record Claim(List<String> names, boolean isPool, LockOptions options) {
+  private static final int POOL_SIZE_MAX = 64;
+
+  /**
+   * Acquires with an owner get the same token if this is equal. An exclusive lock is 1 permit of 1.
+   */
+  record Terms(String owner, Set<String> names, long permits, long limit) {}
+
+  /**
+   * The cluster checks all that it can see. These are the rules that it can't, or can't name by our
+   * options.
+   */
+  Claim {
+    boolean keeps = options.keepMs() > 0;
+    boolean isJob = options.has("schedule");
+    require(isJob || !(options.has("zone") || options.has("at")), "zone and at need a schedule");
+    require(
+        !keeps || !(isJob || isPool || !options.isExclusive()),
+        "keep needs an exclusive lock, without a schedule or a pool");
+    if (isPool) {
+      require(
+          !names.isEmpty() && names.size() <= POOL_SIZE_MAX,
+          "a pool needs at least one lock, and has at most 64");
+      require(Set.copyOf(names).size() == names.size(), "the locks of a pool must be different");
+      require(options.also().isEmpty(), "also can't be used with a pool");
+      require(!isJob && !options.has("owner"), "a schedule or an owner can't be used with a pool");
+    }
+  }
+
+  static Claim of(String name, LockOptions options) {
+    return new Claim(
+        Stream.concat(Stream.of(Objects.requireNonNull(name)), options.also().stream()).toList(),
+        false,
+        options);
+  }
+
+  static Claim anyOf(List<String> pool, LockOptions options) {
+    return new Claim(List.copyOf(pool), true, options);
+  }
+
+  static void require(boolean condition, String message) {
+    if (!condition) {
+      throw new IllegalArgumentException(message);
+    }
+  }
+
+  String name() {
+    return names.get(0);
+  }
+
+  /** A new body with only the field that names the locks. */
+  Map<String, Object> target() {
+    Map<String, Object> body = new HashMap<>();
+    boolean isSingle = !isPool && names.size() == 1;
+    body.put(isSingle ? "name" : isPool ? "any_of" : "names", isSingle ? name() : names);
+    return body;
+  }
+
+  Terms terms() {
+    Map<String, Object> fields = options.fields();
+    long limit = options.has("mode") ? Long.MAX_VALUE : (Long) fields.getOrDefault("limit", 1L);
+    return new Terms(
+        (String) fields.getOrDefault("owner", ""),
+        Set.copyOf(names),
+        (Long) fields.getOrDefault("permits", 1L),
+        limit);
+  }
+
+  /** Whether the cluster could grant this claim while these holds last. */
+  boolean fitsBeside(List<Lease> holds) {
+    return isPool
+        ? names.stream().anyMatch(name -> fitsBeside(holds, name))
+        : names.stream().allMatch(name -> fitsBeside(holds, name));
+  }
+
+  private boolean fitsBeside(List<Lease> holds, String name) {
+    Terms asked = terms();
+    long permits = asked.permits();
+    long limit = asked.limit();
+    Set<Long> counted = new HashSet<>();
+    for (Lease hold : holds) {
+      Terms held = hold.claim.terms();
+      if (hold.grant.names().contains(name) && counted.add(hold.grant.fence())) {
+        if (!asked.owner().isEmpty() && asked.owner().equals(held.owner())) {
+          return asked.equals(held); // An owner has at most one hold of a lock.
+        }
+        permits += held.permits();
+        limit = Math.min(limit, held.limit());
+      }
+    }
+    return counted.isEmpty() || permits <= limit;
+  }
+}

@@ -1,0 +1,196 @@
+package lockstead;
+
+import java.time.Duration;
+import java.time.Instant;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A lock that is renewed in the background until it is closed. Any thread may use and close it.
+ *
+ * <p>The lock can be lost at any time, for example in a network partition. Send {@link #fence} with
+ * each write, and stop the work in {@link #onLost}.
+ *
+ * <p>{@link #close}, {@link #release}, {@link #done} and {@link #keep} each end the guard. An
+ * interrupt does not stop them, and the thread keeps its interrupt flag. All of them throw {@link
+ * NotHolderException} if the lock was lost.
+ */
+public final class Guard implements AutoCloseable {
+  private final Engine engine;
+  private final Lease lease;
+  private final Owners.Entry owner;
+  private final LockOptions options;
+
+  Guard(Engine engine, Lease lease, Owners.Entry owner) {
+    this.engine = engine;
+    this.lease = lease;
+    this.owner = owner;
+    options = lease.claim.options();
+  }
+
+  /** The lock. For a pool, it is the one that was granted. */
+  public String name() {
+    return lease.grant.name();
+  }
+
+  /** All locks that were taken together, in the order given. */
+  public List<String> names() {
+    return lease.grant.names();
+  }
+
+  /** The fencing token. It rises with every grant, so a database can refuse an earlier holder. */
+  public long fence() {
+    return lease.grant.fence();
+  }
+
+  /** For a scheduled job: when the period of this run began. */
+  public Optional<Instant> period() {
+    return lease.grant.period();
+  }
+
+  /** Whether the lock can be counted on right now. It asks no node. */
+  public boolean isHeld() {
+    return lease.isHeld();
+  }
+
+  /** How long the lock can be counted on without another renewal. Zero if it is not held. */
+  public Duration validFor() {
+    return Duration.ofMillis(isHeld() ? Math.max(lease.deadlineMs() - Clock.nowMs(), 0) : 0);
+  }
+
+  /** Why the lock was lost, if that happened before the guard was ended. */
+  public Optional<LostReason> lostReason() {
+    return Optional.ofNullable(lease.loss()).map(NotHolderException::reason);
+  }
+
+  /**
+   * Calls the callback once if the lock is lost before the guard is ended, or soon if it is lost
+   * already. It runs in a thread of its own. An exception from it is logged.
+   */
+  public void onLost(Consumer<? super NotHolderException> callback) {
+    lease.onLost(Objects.requireNonNull(callback));
+  }
+
+  /**
+   * Ends the guard after work that has succeeded. It records the success of a scheduled job, keeps
+   * the lock if {@link LockOptions#keep} was set, and else releases it.
+   *
+   * @throws NotHolderException also if a job's success was not confirmed, so that it may run again
+   * @throws IllegalStateException if the guard has ended before
+   */
+  public void done() {
+    if (options.keepMs() > 0) {
+      keep(Duration.ofMillis(options.keepMs()));
+    } else {
+      endOnce();
+      finish(isJob() ? () -> engine.recordSuccess(lease) : () -> sendRelease(null));
+    }
+  }
+
+  /**
+   * Ends the guard, and leaves the lock taken until {@code length} after its grant. If that time is
+   * over, the lock is released. If not, it lasts at least as long as its last renewal, which is up
+   * to one TTL from now.
+   *
+   * @throws UnavailableException if no node has confirmed it while the lock was valid
+   * @throws RefusedException if the length is above the cluster's longest TTL; the lock is then
+   *     kept for that long
+   * @throws IllegalStateException if the guard has ended before, or is not for an exclusive lock
+   *     without a schedule
+   */
+  public void keep(Duration length) {
+    long restMs = lease.grantedAtMs + Clock.toMs("keep", length) - Clock.nowMs();
+    if (isJob() || !options.isExclusive()) {
+      throw new IllegalStateException("keep needs an exclusive lock without a schedule");
+    }
+    endOnce();
+    if (restMs <= 0 || lease.loss() != null) {
+      finish(() -> sendRelease(null));
+      return;
+    }
+    owner.noteKept(lease);
+    owner.end(lease, null);
+    engine.keep(lease, restMs);
+  }
+
+  /** Like {@link #close}, but for a scheduled job it records neither a success nor a failure. */
+  public void release() {
+    if (end()) {
+      finish(() -> sendRelease(null));
+    }
+  }
+
+  /**
+   * Releases the lock, unless the guard has ended before. For a scheduled job it records a failure,
+   * so call {@link #done} after a success.
+   *
+   * <p>If no node responds within the client's timeout, it returns, and the release goes on in the
+   * background.
+   */
+  @Override
+  public void close() {
+    if (end()) {
+      finish(() -> sendRelease(isJob() ? "failed" : null));
+    }
+  }
+
+  @Override
+  public String toString() {
+    return "Guard[" + Text.quote(name()) + ", fence " + fence() + "]";
+  }
+
+  @Nullable NotHolderException loss() {
+    return lease.loss();
+  }
+
+  private boolean isJob() {
+    return options.has("schedule");
+  }
+
+  private boolean end() {
+    engine.renewer.remove(lease);
+    return lease.end();
+  }
+
+  private void endOnce() {
+    if (!end()) {
+      throw new IllegalStateException(this + " has ended already");
+    }
+  }
+
+  /** Runs the release if the lock is still held, and this is the last guard of its token. */
+  private void finish(Runnable release) {
+    NotHolderException loss = lease.loss();
+    owner.end(lease, loss == null ? release : null);
+    if (loss == null) {
+      return;
+    }
+    // No lock expires during an outage, so the cluster may still count this one. But another
+    // program may have an owner's token by now, and a release would skip a delay.
+    if (loss.reason() == LostReason.EXPIRED && !options.has("owner") && !options.has("delay_ms")) {
+      engine.chores.add(
+          name(), Request.release(name(), lease.grant.token(), isJob() ? "failed" : null), 0);
+    }
+    throw loss;
+  }
+
+  private void sendRelease(@Nullable String result) {
+    Request release = Request.release(name(), lease.grant.token(), result);
+    long deadlineMs = Clock.nowMs() + engine.cluster.timeoutMs;
+    boolean hasOwner = options.has("owner");
+    if (hasOwner && !lease.hasTimeLeft()) {
+      return; // The release was put off for too long: another program may have the token by now.
+    }
+    try {
+      engine.release(release, hasOwner ? Math.min(deadlineMs, lease.deadlineMs()) : deadlineMs);
+    } catch (UnavailableException e) {
+      Log.warn("the lock " + Text.quote(name()) + " is not released yet: " + e.getMessage());
+      if (!hasOwner) {
+        engine.chores.add(name(), release, 0);
+      }
+    }
+  }
+}

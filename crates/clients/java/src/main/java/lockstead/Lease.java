@@ -1,0 +1,147 @@
+package lockstead;
+
+import java.lang.ref.WeakReference;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Objects;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The state of one guard's lock: until when it can be counted on, and whether it was lost.
+ *
+ * <ol>
+ *   <li>A loss is final, whatever a late renewal says.
+ *   <li>The deadline is checked against the clock at each look, so no answer depends on a thread
+ *       being on time.
+ * </ol>
+ */
+final class Lease {
+  final Claim claim;
+  final Grant grant;
+  final long grantedAtMs = Clock.nowMs();
+  final long ttlMs;
+  final Thread taker = Thread.currentThread();
+
+  // Only the renewer's thread uses these, once it has the lease.
+  long renewAtMs;
+  boolean isRenewing;
+  boolean sendsTtl = true;
+  @Nullable WeakReference<Guard> guard;
+
+  /** Why the last renewal has failed, for the message of a loss. */
+  volatile String trouble = "";
+
+  private final Threads threads;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final List<Consumer<? super NotHolderException>> callbacks = new ArrayList<>();
+  private volatile long deadlineMs;
+  private volatile @Nullable Loss loss;
+  private volatile boolean isEnded;
+
+  private record Loss(LostReason reason, String message) {}
+
+  Lease(Claim claim, Grant grant, Reply granted, Threads threads) {
+    this.claim = claim;
+    this.grant = grant;
+    this.threads = threads;
+    // The grant's TTL may be the longer one of another guard with the same owner.
+    ttlMs = Math.min(granted.body().number("ttl_ms"), claim.options().ttlMs());
+    deadlineMs = granted.deadlineMs();
+    renewAtMs = nextRenewalAtMs();
+  }
+
+  /** After a quarter of the TTL, or of the time left if a slow response has used up much of it. */
+  long nextRenewalAtMs() {
+    long nowMs = Clock.nowMs();
+    return nowMs + Math.min(ttlMs, deadlineMs - nowMs) / 4;
+  }
+
+  long deadlineMs() {
+    return deadlineMs;
+  }
+
+  boolean hasTimeLeft() {
+    return loss == null && Clock.nowMs() < deadlineMs;
+  }
+
+  boolean isHeld() {
+    if (!isEnded && loss == null && Clock.nowMs() >= deadlineMs) {
+      lose(
+          LostReason.EXPIRED,
+          "no renewal has succeeded in time" + (trouble.isEmpty() ? "" : ": " + trouble));
+    }
+    return !isEnded && loss == null;
+  }
+
+  void prolong(long newDeadlineMs) {
+    if (isHeld()) {
+      deadlineMs = Math.max(deadlineMs, newDeadlineMs);
+    }
+  }
+
+  /** A new exception for the loss, with the caller's stack, or null. */
+  @Nullable NotHolderException loss() {
+    isHeld();
+    Loss known = loss;
+    return known == null ? null : new NotHolderException(known.reason(), known.message());
+  }
+
+  /** Does nothing if the lease was lost or has ended already. */
+  void lose(LostReason reason, String why) {
+    String message = "the lock " + Text.quote(grant.name()) + " was lost: " + why;
+    lock.lock();
+    try {
+      if (isEnded || loss != null) {
+        return;
+      }
+      loss = new Loss(reason, message);
+    } finally {
+      lock.unlock();
+    }
+    callbacks.forEach(this::tell); // Nothing is added once the loss is set.
+    Log.warn(message);
+  }
+
+  void onLost(Consumer<? super NotHolderException> callback) {
+    lock.lock();
+    try {
+      if (loss == null) {
+        callbacks.add(callback);
+        return;
+      }
+    } finally {
+      lock.unlock();
+    }
+    tell(callback);
+  }
+
+  /**
+   * Each callback gets a thread, so that a slow one delays neither renewals nor other callbacks.
+   */
+  private void tell(Consumer<? super NotHolderException> callback) {
+    threads.run(
+        () -> {
+          try {
+            callback.accept(Objects.requireNonNull(loss()));
+          } catch (RuntimeException e) {
+            Log.warn(
+                "the onLost callback of the lock " + Text.quote(grant.name()) + " has failed", e);
+          }
+        });
+  }
+
+  /** Stops the renewals. Returns false if that has happened before. */
+  boolean end() {
+    isHeld();
+    lock.lock();
+    try {
+      boolean isFirst = !isEnded;
+      isEnded = true;
+      return isFirst;
+    } finally {
+      lock.unlock();
+    }
+  }
+}

@@ -1,0 +1,127 @@
+package lockstead;
+
+import java.net.InetAddress;
+import java.net.URI;
+import java.net.URISyntaxException;
+import java.net.UnknownHostException;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * An address to send requests to, and how it has behaved lately. Times are those of {@link Clock}.
+ */
+final class Node {
+  private static final long TROUBLE_MS = 10_000;
+
+  final URI uri;
+  final String url;
+  final boolean hasHostName;
+
+  /** Other nodes are asked first until then. */
+  volatile long troubledUntilMs;
+
+  /** It is overloaded, and has asked to be left alone until then. */
+  volatile long busyUntilMs;
+
+  /** Its last response came from another cluster. */
+  volatile boolean isForeign;
+
+  /** The further addresses of its host name. HttpClient only tries the first. */
+  volatile List<Node> alternatives = List.of();
+
+  private Node(String url) throws URISyntaxException {
+    this.url = url;
+    uri = new URI(url);
+    hasHostName =
+        !uri.getHost().startsWith("[")
+            && !uri.getHost().chars().allMatch(c -> c == '.' || Character.isDigit(c));
+  }
+
+  /** Reads a list of endpoints. No error shows one, because it may contain a password. */
+  static List<Node> parseAll(String endpoints) {
+    Map<String, Node> nodes = new LinkedHashMap<>();
+    for (String text : endpoints.split("[,\\s]+", -1)) {
+      if (!text.isEmpty()) {
+        Node node =
+            parse(text)
+                .orElseThrow(
+                    () ->
+                        new IllegalArgumentException(
+                            "endpoint "
+                                + (nodes.size() + 1)
+                                + " is not an address like http://10.0.0.1:7401"));
+        nodes.putIfAbsent(node.url, node);
+      }
+    }
+    if (nodes.values().stream().map(Node::isHttps).distinct().count() != 1) {
+      throw new IllegalArgumentException(
+          "give at least one endpoint, and make them all https or all http");
+    }
+    return List.copyOf(nodes.values());
+  }
+
+  static Optional<Node> parse(String text) {
+    try {
+      URI uri = new URI(text.contains("://") ? text : "http://" + text);
+      String scheme = String.valueOf(uri.getScheme()).toLowerCase(Locale.ROOT);
+      boolean isHttp = scheme.equals("http") || scheme.equals("https");
+      if (!isHttp
+          || uri.getHost() == null
+          || uri.getPort() > 65_535
+          || text.contains("?")
+          || text.contains("#")) {
+        return Optional.empty();
+      }
+      if (uri.getRawUserInfo() != null) {
+        Log.warnOnce("the user and password in an endpoint are ignored");
+      }
+      return Optional.of(new Node(urlOf(scheme, uri.getHost(), uri).replaceFirst("/+$", "")));
+    } catch (URISyntaxException e) {
+      return Optional.empty();
+    }
+  }
+
+  private static String urlOf(String scheme, String host, URI rest) {
+    return scheme
+        + "://"
+        + host
+        + (rest.getPort() < 0 ? "" : ":" + rest.getPort())
+        + rest.getRawPath();
+  }
+
+  boolean isHttps() {
+    return url.startsWith("https:");
+  }
+
+  boolean isTroubled() {
+    return troubledUntilMs > Clock.nowMs();
+  }
+
+  void noteTrouble() {
+    troubledUntilMs = Clock.nowMs() + TROUBLE_MS;
+  }
+
+  /** Updates the alternatives. It blocks. */
+  void resolve() {
+    try {
+      List<Node> found = new ArrayList<>();
+      InetAddress[] addresses = InetAddress.getAllByName(uri.getHost());
+      for (int i = 1; i < addresses.length; i++) {
+        String ip = addresses[i].getHostAddress();
+        String other = urlOf(uri.getScheme(), ip.contains(":") ? "[" + ip + "]" : ip, uri);
+        alternatives.stream()
+            .filter(node -> node.url.equals(other))
+            .findAny()
+            .or(() -> parse(other))
+            .ifPresent(found::add);
+      }
+      alternatives = List.copyOf(found);
+    } catch (UnknownHostException e) {
+      Log.debug("can't resolve " + url + ", so its known addresses stay");
+    }
+  }
+}

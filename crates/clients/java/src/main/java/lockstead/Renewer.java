@@ -1,0 +1,293 @@
+package lockstead;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+import java.util.Set;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.LockSupport;
+
+/**
+ * The thread that renews all locks of a client, and notices when one expires.
+ *
+ * <ol>
+ *   <li>It never waits for a response. Responses come back as tasks, so only this thread touches
+ *       the state of renewals.
+ *   <li>A lease whose renewal is silent becomes due again. The first request stays open.
+ *   <li>After a batch has failed or was silent, that node gets single renewals for a while.
+ * </ol>
+ */
+final class Renewer {
+  private static final int BATCH_LENGTH_MAX = 256;
+  private static final int BATCH_BYTES_MAX = 59_000;
+
+  /** Silent requests don't count. */
+  private static final int OPEN_MAX = 16;
+
+  private static final long BATCH_PAUSE_MS = 10_000;
+  private static final long WARNING_PAUSE_MS = 10_000;
+
+  /** The longest sleep. A timer does not count a suspend. */
+  private static final long LOOK_MS = 250;
+
+  private final Cluster cluster;
+  private final Set<Lease> leases = ConcurrentHashMap.newKeySet();
+  private final BlockingQueue<Runnable> tasks = new LinkedBlockingQueue<>();
+  private final List<Flight> open = new ArrayList<>();
+  private final Map<Node, Long> batchesPausedUntilMs = new HashMap<>();
+  private final AtomicBoolean isStarted = new AtomicBoolean();
+  private volatile long wakeAtMs = Long.MAX_VALUE;
+  private long nextTrialAtMs;
+  private long nextWarningAtMs;
+
+  /** One request, with the renewal of each of its leases. */
+  private record Flight(Node node, List<Lease> leases, List<Request> renewals, long silentAtMs) {
+    boolean isBatch() {
+      return leases.size() > 1;
+    }
+  }
+
+  Renewer(Cluster cluster) {
+    this.cluster = cluster;
+  }
+
+  void add(Lease lease) {
+    long renewAtMs = lease.renewAtMs;
+    leases.add(lease);
+    if (cluster.isClosed()) {
+      close();
+    } else if (isStarted.compareAndSet(false, true)) {
+      cluster.threads.make("renewer", this::run).start();
+    } else if (renewAtMs < wakeAtMs) {
+      tasks.add(() -> {});
+    }
+  }
+
+  void remove(Lease lease) {
+    leases.remove(lease);
+  }
+
+  List<Lease> leasesOf(Thread taker) {
+    return leases.stream().filter(lease -> lease.taker.equals(taker) && lease.isHeld()).toList();
+  }
+
+  /** Call it once the cluster is closed. */
+  void close() {
+    leases.forEach(lease -> lease.lose(LostReason.EXPIRED, "its client was closed"));
+    tasks.add(() -> {});
+  }
+
+  private void run() {
+    while (!cluster.isClosed()) {
+      try {
+        wakeAtMs = Long.MAX_VALUE; // A lease that is added during the step may be missed by it.
+        wakeAtMs = step(Clock.nowMs());
+        for (Runnable task = tasks.poll(wakeAtMs - Clock.nowMs(), MILLISECONDS);
+            task != null;
+            task = tasks.poll()) {
+          task.run();
+        }
+      } catch (InterruptedException | RuntimeException | OutOfMemoryError e) {
+        // Without this thread all locks would be lost, and nobody would be told.
+        Log.warn("the renewer goes on after an error", e);
+        LockSupport.parkNanos(MILLISECONDS.toNanos(LOOK_MS));
+      }
+    }
+  }
+
+  /** Sends what is due, and returns when to look again. */
+  private long step(long nowMs) {
+    for (Flight flight : List.copyOf(open)) {
+      if (flight.silentAtMs() <= nowMs) {
+        open.remove(flight);
+        flight.node().noteTrouble();
+        pauseBatchesAfter(flight);
+        flight
+            .leases()
+            .forEach(lease -> noteTrouble(lease, flight.node().url + ": no response yet"));
+      }
+    }
+    leases.removeIf(lease -> !lease.isHeld());
+    if (open.size() < OPEN_MAX && leases.stream().anyMatch(lease -> lease.renewAtMs <= nowMs)) {
+      // Those that are nearly due come along, so that they share requests from now on.
+      sendAll(
+          new ArrayDeque<>(
+              leases.stream()
+                  .filter(
+                      lease -> lease.renewAtMs - (lease.isRenewing ? 0 : lease.ttlMs / 16) <= nowMs)
+                  .sorted(Comparator.comparingLong(Lease::deadlineMs))
+                  .toList()),
+          nowMs);
+    }
+    long nextMs = nowMs + LOOK_MS;
+    for (Lease lease : leases) {
+      nextMs =
+          Math.min(
+              nextMs,
+              open.size() < OPEN_MAX
+                  ? Math.min(lease.renewAtMs, lease.deadlineMs())
+                  : lease.deadlineMs());
+    }
+    return open.stream().mapToLong(Flight::silentAtMs).reduce(nextMs, Math::min);
+  }
+
+  private void sendAll(Queue<Lease> due, long nowMs) {
+    Node node = cluster.nodes().get(0);
+    while (!due.isEmpty() && open.size() < OPEN_MAX) {
+      boolean mayBatch = nowMs >= batchesPausedUntilMs.getOrDefault(node, 0L);
+      // Single renewals can't carry a backlog, so try a batch each second even during a pause.
+      if (!mayBatch && due.size() > 2 * OPEN_MAX && nowMs >= nextTrialAtMs) {
+        mayBatch = true;
+        nextTrialAtMs = nowMs + 1_000;
+      }
+      send(take(node, due, mayBatch ? BATCH_LENGTH_MAX : 1, nowMs));
+    }
+  }
+
+  private static Flight take(Node node, Queue<Lease> due, int lengthMax, long nowMs) {
+    List<Lease> taken = new ArrayList<>();
+    List<Request> renewals = new ArrayList<>();
+    long silentAtMs = Long.MAX_VALUE;
+    for (int bytes = 0; !due.isEmpty() && taken.size() < lengthMax; ) {
+      Lease lease = due.element();
+      Request renewal =
+          Request.renew(lease.grant.name(), lease.grant.token(), lease.sendsTtl ? lease.ttlMs : 0);
+      bytes += Json.encode(renewal.body()).length + "{\"renew\":},".length();
+      if (bytes > BATCH_BYTES_MAX && !taken.isEmpty()) {
+        break;
+      }
+      lease.isRenewing = true;
+      lease.renewAtMs = nowMs + Math.min(lease.ttlMs / 8, 1_000);
+      silentAtMs = Math.min(silentAtMs, lease.renewAtMs);
+      taken.add(due.remove());
+      renewals.add(renewal);
+    }
+    return new Flight(node, taken, renewals, silentAtMs);
+  }
+
+  private void send(Flight flight) {
+    List<Request> renewals = flight.renewals();
+    Request request = renewals.get(0);
+    if (flight.isBatch()) {
+      List<?> operations =
+          renewals.stream().map(renewal -> Map.of("renew", renewal.body())).toList();
+      request =
+          new Request(
+              "/v1/locks/batch",
+              Map.of("operations", operations),
+              json -> json.list("answers", Json.class).size() == renewals.size());
+    }
+    open.add(flight);
+    cluster
+        .send(flight.node(), request, Transport.RESPONSE_MS_MAX)
+        .thenAccept(reply -> tasks.add(() -> receive(flight, reply)));
+  }
+
+  private void receive(Flight flight, Reply reply) {
+    boolean wasOpen = open.remove(flight);
+    if (!flight.isBatch()) {
+      settle(flight.leases().get(0), reply, wasOpen);
+    } else if (reply.isSuccess()) {
+      batchesPausedUntilMs.remove(flight.node());
+      List<Json> answers = reply.body().list("answers", Json.class);
+      for (int i = 0; i < answers.size(); i++) {
+        long status = answers.get(i).number("status");
+        Reply one =
+            Reply.of(
+                flight.node(),
+                reply.sentMs(),
+                flight.renewals().get(i),
+                status,
+                answers.get(i).object("body"));
+        if (status == 401 || status == 413) {
+          pauseBatchesAfter(flight);
+        } else if (!one.isDefinite()) {
+          flight.node().noteTrouble();
+        }
+        settle(flight.leases().get(i), one, wasOpen);
+      }
+    } else {
+      // A proxy may break only batches. A node's own 503, or one that is down, says nothing about
+      // them.
+      boolean isOfNode =
+          reply.kind() == Reply.Kind.UNREACHABLE
+              || (!reply.isDefinite() && !reply.code().isEmpty() && !reply.is("not_found"));
+      for (Lease lease : flight.leases()) {
+        if (isOfNode) {
+          settle(lease, reply, wasOpen);
+        } else if (wasOpen && lease.isRenewing) {
+          lease.renewAtMs = 0;
+        }
+      }
+      if (wasOpen && !isOfNode) {
+        pauseBatchesAfter(flight);
+      }
+    }
+  }
+
+  private void pauseBatchesAfter(Flight flight) {
+    if (flight.isBatch()) {
+      batchesPausedUntilMs.put(flight.node(), Clock.nowMs() + BATCH_PAUSE_MS);
+    }
+  }
+
+  /** {@code isLatest} says that no later renewal of the lease was sent. */
+  private void settle(Lease lease, Reply reply, boolean isLatest) {
+    if (reply.isSuccess()) {
+      lease.prolong(reply.deadlineMs());
+      lease.renewAtMs = lease.nextRenewalAtMs();
+      lease.isRenewing = false;
+      lease.trouble = "";
+      warnIfAbandoned(lease);
+    } else if (reply.is("not_holder")) {
+      lease.lose(LostReason.NOT_HOLDER, reply.message());
+    } else if (reply.is("wrong_cluster")
+        && cluster.nodes().stream().allMatch(node -> node.isForeign)) {
+      lease.lose(LostReason.WRONG_CLUSTER, "the endpoints now lead to another cluster");
+    } else if (reply.is("invalid_ttl") && lease.sendsTtl) { // The cluster has lowered its limit.
+      lease.sendsTtl = false;
+      lease.renewAtMs = 0;
+    } else if (lease.isRenewing) {
+      lease.trouble = reply.toString();
+      noteTrouble(lease, lease.trouble);
+      // Each failure marks its node, so this is at most one quick retry for each node.
+      if (isLatest && !reply.isDefinite() && !cluster.nodes().get(0).isTroubled()) {
+        lease.renewAtMs = 0;
+      }
+    }
+  }
+
+  private void noteTrouble(Lease lease, String trouble) {
+    if (!lease.isRenewing || !lease.isHeld()) {
+      return;
+    }
+    if (lease.trouble.isEmpty()) {
+      lease.trouble = trouble;
+    }
+    // One failure is routine, as in a restart of a node. Half of the TTL without a success is not.
+    long nowMs = Clock.nowMs();
+    if (lease.deadlineMs() - nowMs < lease.ttlMs / 2 && nowMs >= nextWarningAtMs) {
+      nextWarningAtMs = nowMs + WARNING_PAUSE_MS;
+      Log.warn("renewals of the lock " + Text.quote(lease.grant.name()) + " fail: " + trouble);
+    }
+  }
+
+  private static void warnIfAbandoned(Lease lease) {
+    if (lease.guard != null && lease.guard.refersTo(null) && lease.isHeld()) {
+      lease.guard = null;
+      Log.warn(
+          "the guard of the lock "
+              + Text.quote(lease.grant.name())
+              + " was never closed: it is renewed until its client is");
+    }
+  }
+}
