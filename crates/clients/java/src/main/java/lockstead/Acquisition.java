@@ -33,6 +33,7 @@ final class Acquisition {
   private final long waitUntilMs;
   private final long deadlineMs;
   private boolean isContinued;
+  private boolean hasCheckedSelfWait;
 
   /** The leader keeps a place in the queue for the present request ID. */
   private boolean hasPlace;
@@ -123,16 +124,15 @@ final class Acquisition {
         isQuiet && Clock.nowMs() < waitUntilMs
             ? call.ask(() -> request(POLL_MS_MAX))
             : engine.admission.admit(deadlineMs, () -> call.ask(() -> request(0)));
-    for (boolean hasChecked = false; ; reply = call.ask(() -> request(POLL_MS_MAX))) {
+    while (true) {
       hasPlace = reply.is("held") && isContinued;
-      boolean hasWaited = Clock.nowMs() - begunMs >= Math.min(claim.options().waitMs() / 2, 1_000);
-      if (reply.is("held") && claim.options().waitMs() > 0 && hasWaited && !hasChecked) {
-        hasChecked = true;
+      if (reply.is("held") && (!hasPlace || Clock.nowMs() - begunMs >= POLL_MS_MAX / 2)) {
         warnIfWaitingForItself();
       }
       if (!hasPlace) {
         return reply;
       }
+      reply = call.ask(() -> request(POLL_MS_MAX));
     }
   }
 
@@ -191,7 +191,12 @@ final class Acquisition {
     return isHeld ? new HeldException(claim, reply) : reply.exception();
   }
 
+  /** It looks at all of the client's locks, so it runs once, and only after a wait in vain. */
   private void warnIfWaitingForItself() {
+    if (hasCheckedSelfWait || claim.options().waitMs() == 0) {
+      return;
+    }
+    hasCheckedSelfWait = true;
     if (!claim.fitsBeside(engine.renewer.leasesOf(Thread.currentThread()))) {
       Log.warn(
           "the lock "

@@ -86,7 +86,7 @@ public final class Guard implements AutoCloseable {
       keep(Duration.ofMillis(options.keepMs()));
     } else {
       endOnce();
-      finish(isJob() ? () -> engine.recordSuccess(lease) : () -> sendRelease(null));
+      finish(isJob() ? this::recordSuccess : () -> sendRelease(null));
     }
   }
 
@@ -165,16 +165,28 @@ public final class Guard implements AutoCloseable {
   private void finish(Runnable release) {
     NotHolderException loss = lease.loss();
     owner.end(lease, loss == null ? release : null);
-    if (loss == null) {
-      return;
+    if (loss != null) {
+      throw releaseLater(loss);
     }
+  }
+
+  private void recordSuccess() {
+    try {
+      engine.recordSuccess(lease);
+    } catch (NotHolderException loss) {
+      throw releaseLater(loss);
+    }
+  }
+
+  /** Returns the loss, for the caller to throw. */
+  private NotHolderException releaseLater(NotHolderException loss) {
     // No lock expires during an outage, so the cluster may still count this one. But another
     // program may have an owner's token by now, and a release would skip a delay.
     if (loss.reason() == LostReason.EXPIRED && !options.has("owner") && !options.has("delay_ms")) {
       engine.chores.add(
           name(), Request.release(name(), lease.grant.token(), isJob() ? "failed" : null), 0);
     }
-    throw loss;
+    return loss;
   }
 
   private void sendRelease(@Nullable String result) {

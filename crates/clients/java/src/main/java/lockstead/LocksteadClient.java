@@ -118,7 +118,8 @@ public final class LocksteadClient implements AutoCloseable {
   /** Says who holds a lock, and who waits for it. */
   public LockState get(String name) throws InterruptedException {
     Request get = Request.get("/v1/locks/get", json -> json.has("holders"), "name", name);
-    return new LockState(name, new Call(cluster).ask(get).orThrow());
+    Reply reply = new Call(cluster).ask(get);
+    return new LockState(name, reply.is("not_held") ? Json.EMPTY : reply.orThrow());
   }
 
   /**

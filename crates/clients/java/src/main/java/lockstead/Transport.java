@@ -227,8 +227,10 @@ final class Transport {
       String cluster = head.headers().firstValue("lockstead-cluster").orElse("");
       Reply decoded = Reply.of(node, sentMs, request, status, body);
       if (cluster.isEmpty() || body == Json.EMPTY) {
-        // Some proxies drop the headers of errors. Only a node says these two.
-        boolean isOfNode = status == 409 && (decoded.is("held") || decoded.is("not_holder"));
+        // Some proxies drop the headers of errors. Only a node says these.
+        boolean isOfNode =
+            decoded.isDefinite()
+                && List.of("held", "not_holder", "not_held").contains(decoded.code());
         Reply.Kind kind = status >= 500 ? Reply.Kind.UNKNOWN : Reply.Kind.STRANGER;
         return isOfNode
             ? decoded
