@@ -11,25 +11,28 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+import java_driver
 from expect import Answer, Unexpected, eventually, readable, shorten
 
 ROOT = Path(__file__).resolve().parents[2]
 CLIENTS = ROOT / "crates" / "clients"
 # Where cargo leaves it.
 PROGRAM = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "debug" / "lockstead"
-LANGUAGES = "go", "node", "php", "php-sockets", "python", "asyncio", "ruby", "rust"
+LANGUAGES = "go", "java", "node", "php", "php-sockets", "python", "asyncio", "ruby", "rust"
 ERRORS = "held", "not_holder", "refused", "unavailable"
 # To start is most of a driver's work. Dozens of starts at once would make the nodes and the other drivers late.
 STARTING = threading.Semaphore(min(len(os.sched_getaffinity(0)), 4))
 
 
 def command_of(language, binary, folder):
-    """The command of a driver. Go's is built first; Rust's lies where cargo leaves it, beside the program itself."""
+    """The command of a driver. Go's and Java's are built first; Rust's lies where cargo leaves it, beside the program itself."""
     match language:
         case "go":
             driver = folder / "go-driver"
             subprocess.run(["go", "build", "-o", driver, "./conformance"], cwd=CLIENTS / "go", check=True)
             return [driver]
+        case "java":
+            return java_driver.build(binary, folder)
         case "node":
             return ["node", CLIENTS / "node" / "conformance.mjs"]
         case "php":

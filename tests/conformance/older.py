@@ -8,8 +8,11 @@ from expect import above, between, eventually, expect
 from registry import case, not_for
 from slow import refuse_an_acquire_whose_second_copy_is_granted
 
+needs_fallbacks = not_for("java", because="it needs level 4")
+
 
 @case
+@needs_fallbacks
 def a_long_wait_at_an_older_cluster_keeps_its_place(t):
     """A later reader fits beside the holder, so it would pass in the moment between two requests."""
     link, lock, reader = t.link(level=3), t.lock(), {"mode": "shared"}
@@ -29,6 +32,7 @@ def a_long_wait_at_an_older_cluster_keeps_its_place(t):
 
 
 @case
+@needs_fallbacks
 def a_wait_at_an_older_cluster_goes_on_while_its_probes_get_any_answer(t):
     link, lock = t.link(level=3, knows_later_levels=True), t.lock()
     client, held = t.client(link.url), t.cluster.hold(lock)
@@ -45,6 +49,7 @@ def a_wait_at_an_older_cluster_goes_on_while_its_probes_get_any_answer(t):
 
 
 @case
+@needs_fallbacks
 def a_wait_at_an_older_cluster_goes_on_at_another_node_when_its_probes_are_silent(t):
     links, lock = [t.link(level=3), t.link(level=3)], t.lock()
     client, held = t.client(",".join(link.url for link in links)), t.cluster.hold(lock)
@@ -59,11 +64,13 @@ def a_wait_at_an_older_cluster_goes_on_at_another_node_when_its_probes_are_silen
 
 
 @case
+@needs_fallbacks
 def an_older_cluster_gets_back_what_the_second_copy_of_a_refused_acquire_was_granted(t):
     refuse_an_acquire_whose_second_copy_is_granted(t, t.link(level=3))
 
 
 @case
+@needs_fallbacks
 @not_for("php", "php-sockets", because="PHP can't cancel a call")
 def an_older_cluster_gets_back_a_grant_that_a_cancelled_acquire_has_not_seen(t):
     link, lock = t.link(level=3, knows_later_levels=True), t.lock()

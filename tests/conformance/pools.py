@@ -207,7 +207,7 @@ def pools_that_are_wrong_are_refused_and_hold_nothing(t):
     ]
     if t.language != "rust":  # Its driver makes a request id of the owner.
         wrong_terms.append(({"any_of": pool, "owner": "me"}, "owner"))
-    if t.language not in ("go", "rust", "cli"):  # These can only be given a list.
+    if t.language not in ("go", "java", "rust", "cli"):  # These can only be given a list.
         wrong_terms.append(({"any_of": lock}, "must be"))
     expect_refusals(t, wrong_terms)
 
