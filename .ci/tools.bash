@@ -54,6 +54,12 @@ install_language_tools() {
     export PATH=$tools/bin:$tools/node_modules/.bin:$PATH GOCACHE=$tools/go GOTOOLCHAIN=local
 }
 
+# Installs a JDK and Maven. Maven's runs are too short for the optimising compiler to pay.
+install_java() {
+    install_packages javac=default-jdk-headless mvn=maven
+    export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS-}"
+}
+
 # Installs packages from conda-forge: FOLDER PACKAGE=VERSION...
 install_conda_packages() {
     cmp --silent - "$1/installed" <<<"$*" && return

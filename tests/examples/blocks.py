@@ -11,7 +11,7 @@ ROOT = Path(__file__).resolve().parents[2]
 EXTENSIONS = {"go": "go", "js": "mjs", "php": "php", "python": "py", "ruby": "rb", "rust": "rs"}
 # These blocks are searched for commands that take a lock.
 SHELL_TAGS = {"console", "ini", "sh", "text"}
-# These use Redis libraries. .ci/redis-libraries runs the ones in Java. Nothing runs the ones in C#.
+# The ones in Java are run by the client's own tests or by .ci/redis-libraries. Nothing runs the ones in C#.
 FOREIGN_TAGS = {"csharp", "java"}
 # Any other tag is an error: it may be another spelling of a language.
 DATA_TAGS = {"dockerfile", "gemfile", "haproxy", "json", "lua", "nginx", "sql", "toml", "yaml"}

@@ -1,0 +1,142 @@
+package lockstead;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.lang.management.ManagementFactory;
+import java.util.Collections;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.EnabledForJreRange;
+import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
+import org.junit.jupiter.api.condition.JRE;
+
+@EnabledIfEnvironmentVariable(named = "LOCKSTEAD_ENDPOINTS", matches = ".+")
+class FencedLockTest extends ClusterTest {
+  private int counter;
+
+  @Test
+  void aThreadReentersThroughAnyObjectAndOnlyItsLastUnlockReleases() throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    lock.lock();
+    long fence = lock.fence();
+    assertTrue(client.reentrantLock(name).tryLock());
+    lock.unlock();
+    assertEquals(fence, client.get(name).holders().get(0).fence());
+    lock.unlock();
+    assertEquals(List.of(), client.get(name).holders());
+    assertThrows(IllegalMonitorStateException.class, lock::unlock);
+  }
+
+  @Test
+  void anotherThreadCanNeitherTakeNorUnlockIt() throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    lock.lock();
+    assertFalse(Background.start(lock::tryLock).task().get());
+    assertFalse(Background.start(() -> lock.tryLock(50, MILLISECONDS)).task().get());
+    assertInstanceOf(
+        IllegalMonitorStateException.class,
+        Background.start(Executors.callable(lock::unlock)).failure());
+    lock.unlock();
+  }
+
+  @Test
+  void threadsExcludeEachOther() throws Exception {
+    countUnderLock(Executors.newCachedThreadPool(), 12, 5);
+  }
+
+  @Test
+  @EnabledForJreRange(min = JRE.JAVA_21)
+  void virtualThreadsWaitWithoutAPlatformThreadEach() throws Exception {
+    var threads = ManagementFactory.getThreadMXBean();
+    threads.resetPeakThreadCount();
+    int before = threads.getThreadCount() + Runtime.getRuntime().availableProcessors();
+    countUnderLock(
+        (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null),
+        300,
+        1);
+    assertTrue(
+        threads.getPeakThreadCount() < before + 50, "threads: " + threads.getPeakThreadCount());
+  }
+
+  private void countUnderLock(ExecutorService pool, int threads, int rounds) throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    Runnable count =
+        () -> {
+          for (int i = 0; i < rounds; i++) {
+            lock.lock();
+            int seen = counter;
+            Threads.uninterruptibly(
+                () -> client.get(name)); // Time for another thread to interfere.
+            counter = seen + 1;
+            lock.unlock();
+          }
+        };
+    for (Future<Object> done :
+        pool.invokeAll(Collections.nCopies(threads, Executors.callable(count)))) {
+      done.get();
+    }
+    pool.shutdown();
+    assertEquals(threads * rounds, counter);
+  }
+
+  @Test
+  void aLossIsReportedAndKeepsOtherThreadsOutUntilTheLastUnlock() throws Exception {
+    FencedLock lock = client.reentrantLock(name, SHORT_TTL);
+    lock.lock();
+    lock.lock();
+    CountDownLatch lost = new CountDownLatch(1);
+    lock.onLost(loss -> lost.countDown());
+    breakLock(name, lock.fence());
+    lost.await();
+
+    assertFalse(lock.isHeldByCurrentThread());
+    assertThrows(NotHolderException.class, lock::fence);
+    assertThrows(NotHolderException.class, lock::lock);
+    assertFalse(Background.start(lock::tryLock).task().get());
+    assertEquals(List.of(), client.get(name).holders());
+    lock.unlock();
+    assertThrows(NotHolderException.class, lock::unlock);
+    assertTrue(lock.tryLock());
+    lock.unlock();
+  }
+
+  @Test
+  void anInterruptEndsAnInterruptibleWaitAndLeavesNothingBehind() throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    lock.lock();
+    Background<Boolean> waiter = Background.start(() -> lock.tryLock(1, TimeUnit.HOURS));
+    awaitState(state -> state.waiters().size() == 1);
+    waiter.thread().interrupt();
+    assertInstanceOf(InterruptedException.class, waiter.failure());
+    lock.unlock();
+    awaitState(state -> state.holders().isEmpty());
+  }
+
+  @Test
+  void lockAndUnlockOutlastAnInterruptAndKeepTheFlag() throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    lock.lock();
+    Background<Boolean> waiter =
+        Background.start(
+            () -> {
+              lock.lock();
+              lock.unlock();
+              return Thread.interrupted();
+            });
+    awaitState(state -> state.waiters().size() == 1);
+    waiter.thread().interrupt();
+    lock.unlock();
+    assertTrue(waiter.task().get());
+    assertEquals(List.of(), client.get(name).holders());
+  }
+}
