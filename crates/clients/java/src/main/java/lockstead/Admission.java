@@ -76,7 +76,8 @@ final class Admission {
       long nowMs = Clock.nowMs();
       long tookMs = nowMs - begunMs;
       if (reply != null) {
-        quickestMs = Math.min(Math.min(tookMs, 500), quickestMs + (nowMs - adaptedAtMs) * 0.02);
+        quickestMs =
+            Math.min((double) Math.min(tookMs, 500), quickestMs + (nowMs - adaptedAtMs) * 0.02);
         adaptedAtMs = nowMs;
       }
       if (reply != null && reply.isSuccess()) {

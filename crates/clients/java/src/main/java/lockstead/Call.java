@@ -6,6 +6,7 @@ import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.IdentityHashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
@@ -39,7 +40,7 @@ final class Call {
   private final Cluster cluster;
   private final long deadlineMs;
   private final Map<Node, Tries> tries = new HashMap<>();
-  private final Map<CompletableFuture<Reply>, Node> open = new HashMap<>();
+  private final IdentityHashMap<CompletableFuture<Reply>, Node> open = new IdentityHashMap<>();
   private final BlockingQueue<CompletableFuture<Reply>> ended = new LinkedBlockingQueue<>();
   private long pollLateMs;
   private boolean mayHaveTakenEffect;
@@ -129,9 +130,7 @@ final class Call {
 
   /** Sends a copy to the node whose turn it is, if any is ready. Returns when to come back. */
   private long sendCopy(Supplier<Request> copies, long nowMs) {
-    if (!open.isEmpty()) {
-      open.values().forEach(Node::noteTrouble);
-    }
+    open.values().forEach(Node::noteTrouble); // They are silent.
     Node node =
         Collections.min(cluster.nodes(), Comparator.comparingLong(each -> readyAtMs(each, nowMs)));
     if (readyAtMs(node, nowMs) > nowMs) {

@@ -38,7 +38,7 @@ final class Clock {
     if (length.isNegative()) {
       throw new IllegalArgumentException(what + " is " + length + ", but it can't be negative");
     }
-    return length.getSeconds() >= FOREVER_MS / 1_000
+    return length.toSeconds() >= FOREVER_MS / 1_000
         ? FOREVER_MS
         : length.plusNanos(999_999).toMillis();
   }

@@ -42,7 +42,7 @@ final class Transport {
   private final Threads threads;
   private final HttpClient http;
   private final List<Thread> selectors = new ArrayList<>();
-  private final Set<CompletableFuture<Reply>> open = ConcurrentHashMap.newKeySet();
+  private final Set<Exchange> open = ConcurrentHashMap.newKeySet();
   private volatile boolean isClosed;
 
   /** The headers {@code lockstead-cluster} and {@code lockstead-leader} of a response go here. */
@@ -105,7 +105,7 @@ final class Transport {
       Route route, Request request, long timeoutMs, Flow.@Nullable Subscriber<String> lines) {
     CompletableFuture<Reply> reply = new CompletableFuture<>();
     Exchange exchange = new Exchange(route, request, reply, lines);
-    open.add(reply);
+    open.add(exchange);
     Future<?> timer =
         threads.after(
             timeoutMs,
@@ -113,7 +113,7 @@ final class Transport {
                 exchange.fail(Reply.Kind.UNKNOWN, "no response within " + Text.length(timeoutMs)));
     reply.whenComplete(
         (result, cancelled) -> {
-          open.remove(reply);
+          open.remove(exchange);
           timer.cancel(false);
         });
     if (isClosed) {
@@ -133,7 +133,7 @@ final class Transport {
   /** Cancels all requests, and closes all connections. */
   void close() {
     isClosed = true;
-    open.forEach(reply -> reply.cancel(false));
+    open.forEach(exchange -> exchange.reply.cancel(false));
     if (http instanceof AutoCloseable) { // Java 21 and later
       try {
         HttpClient.class.getMethod("shutdownNow").invoke(http);
