@@ -1,4 +1,4 @@
-"""The build of Java's driver, with an archive of its classes that makes each start several times cheaper."""
+"""The build of Java's driver, with an archive of its classes that makes each start cheaper."""
 
 import json
 import os
@@ -9,8 +9,11 @@ from pathlib import Path
 from cluster import Cluster, free_port
 
 SOURCE = Path(__file__).resolve().parents[2] / "crates" / "clients" / "java"
-# No optimising compiler, no threads for the collector, and no files in /tmp. The JVM's own warnings would go to stdout.
-JAVA = "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xlog:disable"
+# Little compiling, no threads for the collector, and no files in /tmp. The JVM's own warnings would go to stdout.
+JAVA = (
+    *("java", "-XX:TieredStopAtLevel=1", "-XX:CompileThresholdScaling=10"),
+    *("-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xlog:disable"),
+)
 # The classes that these load are in the archive.
 TRAINING = [
     {"op": "lock", "name": "a", "ttl": 1, "labels": {"why": "training"}},
