@@ -1,8 +1,5 @@
 package lockstead;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
-import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
@@ -17,7 +14,10 @@ final class Admission {
   private static final int LIMIT_MAX = 2_048;
   private static final int QUIET_ACQUIRES_MAX = 8;
 
-  private final Places places = new Places();
+  /** Releases queue apart, with twice as many places, so that they keep up with the grants. */
+  final Places releases = new Places(2 * LIMIT_FIRST);
+
+  private final Places places = new Places(LIMIT_FIRST);
   private final AtomicInteger acquires = new AtomicInteger();
   private final ReentrantLock adapting = new ReentrantLock();
   private double limit = LIMIT_FIRST;
@@ -25,18 +25,6 @@ final class Admission {
   private long commitMs;
   private long adaptedAtMs;
   private long halvedAtMs;
-
-  @SuppressWarnings("serial") // It is never serialized.
-  private static final class Places extends Semaphore {
-    Places() {
-      super(LIMIT_FIRST, true);
-    }
-
-    void add(int count) {
-      release(Math.max(count, 0));
-      reducePermits(Math.max(-count, 0));
-    }
-  }
 
   /**
    * Counts an acquire as open. Returns whether so few are that it may wait at a node without a
@@ -55,7 +43,7 @@ final class Admission {
    */
   Reply admit(long deadlineMs, Threads.Blocking<Reply> ask) throws InterruptedException {
     long leftMs = deadlineMs - Clock.nowMs();
-    if (!places.tryAcquire(leftMs - Math.min(1_000, leftMs / 2), MILLISECONDS)) {
+    if (!places.take(deadlineMs - Math.min(1_000, leftMs / 2))) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's acquires, so nothing was sent");
     }
@@ -66,7 +54,7 @@ final class Admission {
       return reply;
     } finally {
       adapt(begunMs, reply);
-      places.release();
+      places.add(1);
     }
   }
 
@@ -90,10 +78,11 @@ final class Admission {
           limit = Math.max(limit / 2, LIMIT_MIN);
           halvedAtMs = nowMs;
         }
-      } else if (reply != null && (places.hasQueuedThreads() || limit < LIMIT_FIRST)) {
+      } else if (reply != null && (places.hasQueue() || limit < LIMIT_FIRST)) {
         limit = Math.min(limit + 0.25, LIMIT_MAX);
       }
       places.add((int) limit - before);
+      releases.add(2 * ((int) limit - before));
     } finally {
       adapting.unlock();
     }

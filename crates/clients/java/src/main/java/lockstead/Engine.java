@@ -1,10 +1,7 @@
 package lockstead;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
 import java.lang.ref.WeakReference;
 import java.util.Map;
-import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
 import java.util.regex.Matcher;
@@ -15,15 +12,12 @@ final class Engine {
   /** The shortest TTL that a cluster grants. */
   private static final long KEEP_MS_MIN = 100;
 
-  private static final int RELEASES_MAX = 128;
-
   final Cluster cluster;
   final Chores chores;
   final Renewer renewer;
   final Admission admission = new Admission();
   final Map<String, String> labels = Host.labels();
 
-  private final Semaphore releases = new Semaphore(RELEASES_MAX, true);
   private final AtomicLong allowedKeepMs = new AtomicLong(KEEP_MS_MIN);
 
   Engine(Cluster cluster) {
@@ -110,8 +104,7 @@ final class Engine {
 
   /** Releases a token. An interrupt doesn't stop it. */
   void release(Request release, long deadlineMs) {
-    if (!Threads.uninterruptibly(
-        () -> releases.tryAcquire(deadlineMs - Clock.nowMs(), MILLISECONDS))) {
+    if (!Threads.uninterruptibly(() -> admission.releases.take(deadlineMs))) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's releases, so nothing was sent");
     }
@@ -123,7 +116,7 @@ final class Engine {
         reply.orThrow();
       }
     } finally {
-      releases.release();
+      admission.releases.add(1);
     }
   }
 

@@ -1,0 +1,84 @@
+package lockstead;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import java.util.LinkedHashSet;
+import java.util.Set;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * A FIFO semaphore whose size can change.
+ *
+ * <p>The JDK's walks its whole queue whenever a waiter gives up. In a surge of virtual threads that
+ * takes all the CPU, and starves the callers that have a place.
+ */
+final class Places {
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Set<CountDownLatch> queue = new LinkedHashSet<>();
+
+  /** Negative for a while after the size has shrunk. Never positive while callers are queued. */
+  private int free;
+
+  Places(int size) {
+    free = size;
+  }
+
+  /** Returns false if no place was free by then. */
+  boolean take(long giveUpAtMs) throws InterruptedException {
+    CountDownLatch turn = new CountDownLatch(1);
+    lock.lock();
+    try {
+      if (free > 0) {
+        free--;
+        return true;
+      }
+      queue.add(turn);
+    } finally {
+      lock.unlock();
+    }
+    boolean isTaken = false;
+    try {
+      isTaken = turn.await(giveUpAtMs - Clock.nowMs(), MILLISECONDS);
+      return isTaken;
+    } finally {
+      if (!isTaken) {
+        leave(turn);
+      }
+    }
+  }
+
+  /** Gives places back, or changes their number. */
+  void add(int count) {
+    lock.lock();
+    try {
+      for (free += count; free > 0 && !queue.isEmpty(); free--) {
+        CountDownLatch first = queue.iterator().next();
+        queue.remove(first);
+        first.countDown();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  boolean hasQueue() {
+    lock.lock();
+    try {
+      return !queue.isEmpty();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void leave(CountDownLatch turn) {
+    lock.lock();
+    try {
+      if (!queue.remove(turn)) { // Its turn has come just now.
+        add(1);
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+}
