@@ -1,5 +1,6 @@
 package lockstead;
 
+import static java.util.concurrent.TimeUnit.SECONDS;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
@@ -81,8 +82,11 @@ class ClientTest extends ClusterTest {
     Watch watch = client.watch(name, WatchOptions.defaults());
     watch.next();
     Background<Event> reader = Background.start(watch::next);
+    while (reader.thread().getState() != Thread.State.TIMED_WAITING) {
+      Thread.yield();
+    }
     watch.close();
-    assertNull(reader.task().get());
+    assertNull(reader.task().get(3, SECONDS)); // Sooner than the node's next sign of life.
   }
 
   @Test
