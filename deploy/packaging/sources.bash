@@ -14,6 +14,17 @@ make_go() {
     pack "$tree"
 }
 
+# Built in a copy, so that no class of an earlier build gets in. The reduced pom omits the library that is in the jar.
+make_java() {
+    local tree=$work/java
+    mkdir "$tree"
+    cp -r crates/clients/java/{LICENSE,pom.xml,src} "$tree"
+    (cd "$tree" && quietly mvn --batch-mode --quiet -Dmaven.test.skip=true package)
+    expect_file "$tree/target/lockstead-$version.jar" crates/clients/java/pom.xml
+    mv "$tree/target/lockstead-$version"{,-sources,-javadoc}.jar "$made"
+    mv "$tree/dependency-reduced-pom.xml" "$made/lockstead-$version.pom"
+}
+
 # Renamed, because Helm gives the chart the same name as npm gives this package.
 make_node() {
     (cd crates/clients/node && quietly npm pack --no-update-notifier --pack-destination "$work")

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import clients
 import containers
+import java
 import notices
 import programs
 import script
@@ -22,7 +23,7 @@ from cluster import Cluster
 from expect import Unexpected
 from support import ROOT, Release, commit_all, run
 
-CHECKS = script.CHECKS | notices.CHECKS | clients.CHECKS | containers.CHECKS | programs.CHECKS
+CHECKS = script.CHECKS | notices.CHECKS | clients.CHECKS | java.CHECKS | containers.CHECKS | programs.CHECKS
 
 
 def copy_working_tree(copy):
