@@ -18,13 +18,16 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Each thread waits in the cluster's queue, so threads and programs are served in the order of
  * their arrival. Threads of one client exclude each other even after a loss, and see each other's
- * writes as with any {@code Lock}.
+ * writes as with any {@code Lock}. The lock of a thread that ends without unlocking it expires.
  *
  * <p>Unlike a local lock, this one can be lost. Then {@link #fence}, a re-entry and the last {@link
  * #unlock} throw {@link NotHolderException}. The methods that take the lock throw {@link
  * UnavailableException} if no node responds in their time, and {@link RefusedException}.
  */
 public final class FencedLock implements Lock {
+  /** The longest sleep, so that a waiter soon sees a closed client or a thread that has ended. */
+  private static final long LOOK_MS = 250;
+
   private final Engine engine;
   private final Map<String, Holding> holdings;
   private final String name;
@@ -143,28 +146,41 @@ public final class FencedLock implements Lock {
       return true;
     }
     long waitUntilMs = Clock.nowMs() + waitMs;
-    Holding holding;
-    try {
-      holding =
-          new Holding(engine.lock(Claim.of(name, options.waitUpTo(Duration.ofMillis(waitMs)))));
-    } catch (HeldException e) {
-      return false;
-    }
-    boolean hasEntered = false;
-    try {
-      // Another thread is in the map only if it has lost the lock and not unlocked yet.
-      for (Holding other; (other = holdings.putIfAbsent(name, holding)) != null; ) {
-        if (!other.ended.await(waitUntilMs - Clock.nowMs(), MILLISECONDS)) {
-          return false;
-        }
+    while (true) {
+      Duration wait = Duration.ofMillis(Math.max(waitUntilMs - Clock.nowMs(), 0));
+      Guard guard;
+      try {
+        guard = engine.lock(Claim.of(name, options.waitUpTo(wait)));
+      } catch (HeldException e) {
+        return false;
       }
-      hasEntered = true;
-      return true;
-    } finally {
-      if (!hasEntered) {
-        giveBack(holding.guard);
+      guard.endWithThread();
+      Holding other = holdings.putIfAbsent(name, new Holding(guard));
+      if (other == null) {
+        return true;
+      }
+      // That thread has lost the lock and not unlocked yet. Other programs need not wait for it.
+      giveBack(guard);
+      if (!awaitEnd(other, waitUntilMs)) {
+        return false;
       }
     }
+  }
+
+  /** Returns whether the other thread has unlocked or ended in time. */
+  private boolean awaitEnd(Holding other, long waitUntilMs) throws InterruptedException {
+    while (other.thread.isAlive()) {
+      engine.cluster.checkOpen();
+      long leftMs = waitUntilMs - Clock.nowMs();
+      if (other.ended.await(Math.min(leftMs, LOOK_MS), MILLISECONDS)) {
+        return true;
+      }
+      if (leftMs <= LOOK_MS) {
+        return false;
+      }
+    }
+    holdings.remove(name, other);
+    return true;
   }
 
   private static void giveBack(Guard unused) {

@@ -30,6 +30,9 @@ final class Lease {
   boolean sendsTtl = true;
   @Nullable WeakReference<Guard> guard;
 
+  /** Only its taker can release it. */
+  volatile boolean endsWithTaker;
+
   /** Why the last renewal has failed, for the message of a loss. */
   volatile String trouble = "";
 

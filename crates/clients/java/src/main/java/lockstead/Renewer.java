@@ -247,7 +247,7 @@ final class Renewer {
       lease.renewAtMs = lease.nextRenewalAtMs();
       lease.isRenewing = false;
       lease.trouble = "";
-      warnIfAbandoned(lease);
+      checkAbandoned(lease);
     } else if (reply.is("not_holder")) {
       lease.lose(LostReason.NOT_HOLDER, reply.message());
     } else if (reply.is("wrong_cluster")
@@ -281,8 +281,10 @@ final class Renewer {
     }
   }
 
-  private static void warnIfAbandoned(Lease lease) {
-    if (lease.guard != null && lease.guard.refersTo(null) && lease.isHeld()) {
+  private static void checkAbandoned(Lease lease) {
+    if (lease.endsWithTaker && !lease.taker.isAlive()) {
+      lease.lose(LostReason.EXPIRED, "its thread has ended without unlocking it");
+    } else if (lease.guard != null && lease.guard.refersTo(null) && lease.isHeld()) {
       lease.guard = null;
       Log.warn(
           "the guard of the lock "

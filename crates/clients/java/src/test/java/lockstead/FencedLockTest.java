@@ -111,6 +111,50 @@ class FencedLockTest extends ClusterTest {
   }
 
   @Test
+  void aThreadThatWaitsForALostHolderBlocksNoOtherProgram() throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    lock.lock();
+    Background<Long> waiter = Background.start(() -> fenceOfATurn(lock));
+    awaitState(state -> state.waiters().size() == 1);
+    breakLock(name, lock.fence());
+
+    Guard other = client.lock(name, LONG_WAIT);
+    assertThrows(NotHolderException.class, lock::unlock);
+    awaitState(state -> state.waiters().size() == 1);
+    other.close();
+    assertTrue(waiter.task().get() > other.fence());
+  }
+
+  @Test
+  void closeEndsTheWaitForALostHolder() throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    lock.lock();
+    Background<Long> waiter = Background.start(() -> fenceOfATurn(lock));
+    awaitState(state -> state.waiters().size() == 1);
+    breakLock(name, lock.fence());
+    awaitState(state -> state.waiters().isEmpty());
+    client.close();
+    assertInstanceOf(IllegalStateException.class, waiter.failure());
+  }
+
+  @Test
+  void theLockOfAThreadThatHasEndedExpires() throws Exception {
+    FencedLock lock = client.reentrantLock(name, SHORT_TTL);
+    assertTrue(Background.start(lock::tryLock).task().get());
+    long abandoned = client.get(name).holders().get(0).fence();
+    assertTrue(fenceOfATurn(lock) > abandoned);
+  }
+
+  private static long fenceOfATurn(FencedLock lock) {
+    lock.lock();
+    try {
+      return lock.fence();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  @Test
   void anInterruptEndsAnInterruptibleWaitAndLeavesNothingBehind() throws Exception {
     FencedLock lock = client.reentrantLock(name);
     lock.lock();
