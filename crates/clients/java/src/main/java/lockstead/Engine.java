@@ -1,6 +1,7 @@
 package lockstead;
 
 import java.lang.ref.WeakReference;
+import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
@@ -38,8 +39,8 @@ final class Engine {
     }
   }
 
-  Guard lock(Claim claim) throws InterruptedException {
-    checkKeep(claim.name(), claim.options().keepMs());
+  Guard lock(Claim asked) throws InterruptedException {
+    Claim claim = checkKeep(asked);
     Owners.Entry owner = Owners.beginAcquire(claim);
     Lease lease = null;
     try {
@@ -56,19 +57,24 @@ final class Engine {
 
   /**
    * A node checks the length of a renewal before its token, so a token that nobody has asks without
-   * a change.
+   * a change. Returns the claim with the rest of its wait.
    */
-  private void checkKeep(String name, long keepMs) throws InterruptedException {
+  private Claim checkKeep(Claim claim) throws InterruptedException {
+    long keepMs = claim.options().keepMs();
     if (keepMs <= allowedKeepMs.get()) {
-      return;
+      return claim;
     }
-    Reply reply = new Call(cluster).ask(Request.keep(name, "0".repeat(32), keepMs));
+    long waitUntilMs = Clock.nowMs() + claim.options().waitMs();
+    Call call = new Call(cluster, waitUntilMs + cluster.timeoutMs);
+    Reply reply = call.ask(Request.keep(claim.name(), "0".repeat(32), keepMs));
     if (reply.is("invalid_ttl")) {
       throw keepTooLong(keepMs, reply, "");
     }
     if (reply.is("not_holder")) { // The acquire meets any other refusal too, and reports it.
       allowedKeepMs.accumulateAndGet(keepMs, Math::max);
     }
+    Duration rest = Duration.ofMillis(Math.max(waitUntilMs - Clock.nowMs(), 0));
+    return Claim.of(claim.name(), claim.options().waitUpTo(rest));
   }
 
   /**

@@ -53,7 +53,8 @@ final class Node {
                         new IllegalArgumentException(
                             "endpoint "
                                 + (nodes.size() + 1)
-                                + " is not an address like http://10.0.0.1:7401"));
+                                + " is not an address like http://10.0.0.1:7401"
+                                + (text.contains("_") ? ": Java allows no _ in a host name" : "")));
         nodes.putIfAbsent(node.url, node);
       }
     }

@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
@@ -87,6 +88,18 @@ class ClientTest extends ClusterTest {
     }
     watch.close();
     assertNull(reader.task().get(3, SECONDS)); // Sooner than the node's next sign of life.
+  }
+
+  @Test
+  void theCheckOfKeepTriesForTheWholeWait() {
+    Duration wait = Duration.ofMillis(500);
+    LockOptions options = NO_WAIT.keep(Duration.ofHours(1)).waitUpTo(wait);
+    var settings = LocksteadClient.builder().timeout(Duration.ofMillis(1));
+    try (LocksteadClient down = settings.endpoints("http://127.0.0.1:1").build()) {
+      long beganNs = System.nanoTime();
+      assertThrows(UnavailableException.class, () -> down.lock(name, options));
+      assertTrue(System.nanoTime() - beganNs >= wait.toNanos());
+    }
   }
 
   @Test

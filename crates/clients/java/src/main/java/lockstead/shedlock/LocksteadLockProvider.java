@@ -11,6 +11,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.locks.ReentrantLock;
 import lockstead.Guard;
@@ -32,9 +33,10 @@ import net.javacrumbs.shedlock.support.LockException;
  *   <li>{@code lockAtMostFor} frees nothing, so a slow task never runs twice at once. When it is
  *       over, a warning is logged.
  *   <li>{@code lockAtLeastFor} counts from the grant, and takes effect when the task ends.
- *   <li>{@code extend} replaces both, counted from its call. It fails if the lock was lost.
- *   <li>A loss does not stop the task. It is logged at once, and the unlock throws {@link
- *       NotHolderException}, which reaches the scheduler's error handler.
+ *   <li>{@code extend} replaces both, counted from its call. It fails if the lock was lost. Only
+ *       the unlock checks its {@code lockAtLeastFor} against the cluster's longest TTL.
+ *   <li>A loss does not stop the task. It is logged once it is known, and then the unlock throws
+ *       {@link NotHolderException}, which reaches the scheduler's error handler.
  * </ul>
  */
 public final class LocksteadLockProvider implements ExtensibleLockProvider, AutoCloseable {
@@ -106,6 +108,11 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
    */
   @Override
   public void close() {
+    for (Runnable task : timer.getQueue()) {
+      if (task instanceof ScheduledFuture<?> due && due.getDelay(SECONDS) >= CLOSE_SECONDS_MAX) {
+        due.cancel(false);
+      }
+    }
     timer.shutdown();
     try {
       timer.awaitTermination(CLOSE_SECONDS_MAX, SECONDS);
