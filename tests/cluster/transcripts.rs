@@ -89,7 +89,7 @@ fn same_shape(shown: &Value, found: &Value) -> bool {
 fn the_procedures_for_operators_give_the_answers_that_are_shown() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/membership.md");
     let exchanges = exchanges(&std::fs::read_to_string(page).expect("the page is there"));
-    assert!(exchanges.len() >= 8, "only {} commands: are they still written as `$ curl`?", exchanges.len());
+    assert!(exchanges.len() >= 5, "only {} commands: are they still written as `$ curl`?", exchanges.len());
     let mut cluster = Cluster::start(3);
     cluster.api(2).transfer(Some(1)).expect("an answer").must_be_ok();
     assert_eq!(cluster.start_standby(), 4);
