@@ -4,7 +4,8 @@ A run has four quarters, and the first is the warm-up. The level of each other q
 floor of a sawtooth, which neither peaks nor a busy machine raise. A series keeps growing if either holds:
 
 1. Its level rises by more than the tolerance twice in a row. A cache that fills up rises only once.
-2. Its level rises by more than four tolerances in all. That finds a leak that begins late, or that grows in rare steps.
+2. Its level rises by more than four tolerances in all, up to the last quarter or up to the last sixteenth of the run.
+   That finds a leak that begins late, or that grows in rare steps.
 """
 
 from collections.abc import Sequence
@@ -24,15 +25,16 @@ class Tolerance(NamedTuple):
 
 
 class Trend(NamedTuple):
-    """The levels of the last three quarters, and the rise that is allowed from each to the next."""
+    """The levels of the last three quarters and of the end, and the rise that is allowed from one quarter to the next."""
 
-    levels: tuple[float, float, float]
+    levels: tuple[float, float, float, float]
     allowed: float
 
     @property
     def keeps_growing(self) -> bool:
-        first, second, third = self.levels
-        return min(second - first, third - second) > self.allowed or third - first > TOLERANCES_IN_ALL * self.allowed
+        first, second, third, end = self.levels
+        rises_twice = min(second - first, third - second) > self.allowed
+        return rises_twice or max(third, end) - first > TOLERANCES_IN_ALL * self.allowed
 
     def __str__(self) -> str:
         return f"{', '.join(f'{level:.1f}' for level in self.levels)} (tolerance {self.allowed:.1f})"
@@ -43,8 +45,10 @@ def trend(series: Sequence[float], tolerance: Tolerance) -> Trend:
     if len(series) < SAMPLES_MIN:
         raise ValueError(f"{len(series)} samples show no trend: {SAMPLES_MIN} are needed")
 
-    def level(quarter: int) -> float:
-        samples = series[len(series) * quarter // 4 : len(series) * (quarter + 1) // 4]
-        return quantiles(samples, n=4, method="inclusive")[0]
+    first, second, third = (level(series[len(series) * n // 4 : len(series) * (n + 1) // 4]) for n in (1, 2, 3))
+    end = level(series[-max(len(series) // 16, SAMPLES_MIN // 4) :])
+    return Trend((first, second, third, end), max(tolerance.amount, tolerance.share * first))
 
-    return Trend((level(1), level(2), level(3)), max(tolerance.amount, tolerance.share * level(1)))
+
+def level(samples: Sequence[float]) -> float:
+    return quantiles(samples, n=4, method="inclusive")[0]

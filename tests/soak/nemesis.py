@@ -1,6 +1,8 @@
-"""The faults of a soak, one in each window. None ends node 1, and node 1 leads again after each."""
+"""The faults of a soak, one in each window.
 
-import random
+All hit node 3, and node 1 leads again after each. So a leader and a follower live long enough to show a leak.
+"""
+
 import signal
 import subprocess
 import time
@@ -10,6 +12,8 @@ from expect import Unexpected, eventually
 from samples import metrics_of
 
 DOWN_SECONDS, EXIT_SECONDS_MAX = 2, 60
+# That fault shortens the log by force. In the windows between, a log that no node shortens grows beyond its bound.
+WINDOWS_PER_INSTALL = 8
 
 
 class Nemesis:
@@ -23,12 +27,11 @@ class Nemesis:
         The end of a term frees all that the leader kept for it, as a restart does. So leaders are killed only in the
         first half of a run, and node 1 leads the second half in one term.
         """
-        faults = [self.kill_follower, self.restart_follower, self.install_snapshot]
-        faults += [self.kill_leader] if progress < 0.5 else []
-        fault = faults[self.done % len(faults)]
+        faults = [self.kill_follower, self.restart_follower] + ([self.kill_leader] if progress < 0.5 else [])
+        fault = faults[self.done % len(faults)] if self.done % WINDOWS_PER_INSTALL else self.install_snapshot
         self.done += 1
         self.expect_running()
-        fault(random.choice(self.cluster.nodes[1:]))
+        fault(self.cluster.nodes[2])
         self.hand_over(self.cluster.nodes[0])
         return fault.__name__.replace("_", " ")
 
@@ -51,11 +54,11 @@ class Nemesis:
         self.kill_follower(node)
 
     def install_snapshot(self, node: Node) -> None:
-        """The other nodes delete the log that this one lacks while it is down."""
+        """The leader deletes the log that this node lacks while it is down."""
         self.end(node, signal.SIGKILL)
-        missed = metrics_of(self.cluster.nodes[0])["lockstead_last_log_index"]
-        for other in (other for other in self.cluster.nodes if other is not node):
-            eventually(f"{other.url} deletes its log", lambda other=other: purge(other) > missed, within=60)
+        leader = self.cluster.leader()
+        missed = metrics_of(leader)["lockstead_last_log_index"]
+        eventually(f"{leader.url} deletes its log", lambda: purge(leader) > missed, within=60)
         self.start(node)
         eventually("a snapshot is installed", lambda: metrics_of(node)["lockstead_snapshots_installed_total"])
 

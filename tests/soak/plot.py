@@ -12,9 +12,9 @@ from matplotlib.figure import Figure
 
 GREY, BLUE, ORANGE, GREEN = "#768390", "#2f81f7", "#d1731e", "#2da44e"
 NODES = {
-    1: {"label": "node 1, never restarted", "color": BLUE, "linewidth": 1.6, "zorder": 3},
-    2: {"label": "node 2", "color": ORANGE, "linewidth": 0.7},
-    3: {"label": "node 3", "color": GREEN, "linewidth": 0.7},
+    1: {"label": "node 1, leader", "color": BLUE, "linewidth": 1.6, "zorder": 3},
+    2: {"label": "node 2, follower", "color": ORANGE, "linewidth": 1.6, "zorder": 3},
+    3: {"label": "node 3, restarted at each fault", "color": GREEN, "linewidth": 0.7},
 }
 PANELS = {"memory_mib": "resident memory, MiB", "disk_mib": "data directory, MiB", "descriptors": "file descriptors"}
 # Beyond this, a point is the median of several samples. So the file stays small however long the run is.

@@ -3,7 +3,8 @@
 
 The run is a series of windows of 20 s. Each has one fault, is checked by itself, and ends with a sample. So the soak
 needs no more memory for a day than for an hour, apart from the samples. It fails at once at a violation, at a node that
-exits, and at a kind of work that has stopped. Growth is judged at the end, by the rule in growth.py.
+exits, at a log beyond its bound, and at a kind of work that has stopped. Growth and slower work are judged at the end,
+by the rules in growth.py and progress.py.
 """
 
 import argparse
@@ -11,7 +12,6 @@ import shutil
 import signal
 import sys
 import time
-from collections import Counter
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -26,13 +26,15 @@ from expect import Unexpected
 from growth import SAMPLES_MIN, trend
 from limits import tolerances
 from nemesis import Nemesis
+from progress import Progress
 from samples import Samples, measure
 from workload import Workload
 
 WINDOW_SECONDS, FAULT_AFTER_SECONDS, WORKER_LATE_SECONDS_MAX = 20, 5, 120
-IDLE_WINDOWS_MAX = 3
 # Small bounds, so that the history and the log reach them in the warm-up.
 NODE_OPTIONS = [f"--history-bytes={1 << 20}", f"--snapshot-bytes={1 << 20}", f"--tail-bytes-max={4 << 20}"]
+# The bound of docs/deploy.md for these options, with 2 MiB for its last two terms.
+LOG_MIB_MAX = 4 + 2 * 1 + 2
 # These fill the ring of 65,536 events and sled's cache of 8 MiB, and make the store reuse its segments.
 WARM_UP_NAMES = 200_000
 
@@ -41,8 +43,7 @@ class Soak:
     def __init__(self, cluster: Cluster, checker: Checker, samples: Samples) -> None:
         self.cluster, self.checker, self.samples = cluster, checker, samples
         self.nemesis, self.workload = Nemesis(cluster), Workload(cluster)
-        self.done: Counter[str] = Counter()
-        self.idle_windows: Counter[str] = Counter()
+        self.work = Progress()
 
     def run(self, minutes: float) -> None:
         self.workload.fill_caches(WARM_UP_NAMES)
@@ -54,6 +55,8 @@ class Soak:
             self.samples.add(fault, sample)
             shown = ", ".join(f"{column} {sample[column]:.0f}" for column in tolerances(minutes))
             print(f"{elapsed:6.1f} min  {fault:<16}  {shown}", flush=True)
+            if (log_mib := max(sample["log_mib_1"], sample["log_mib_2"])) > LOG_MIB_MAX:
+                raise Unexpected(f"a log has {log_mib:.1f} MiB, and its bound is {LOG_MIB_MAX}")
 
     def window(self, progress: float) -> str:
         """Returns the name of its fault."""
@@ -68,22 +71,16 @@ class Soak:
         history.save(self.checker.folder / "redis-and-pools.jsonl")
         self.checker.check(self.checker.folder / "redis-and-pools.jsonl")
         self.nemesis.expect_running()
-        self.expect_progress([*counts, self.checker.work_done(), self.workload.end_window()])
+        self.work.add([*counts, self.checker.work_done(), *self.workload.end_window()])
+        if stopped := self.work.stopped():
+            raise Unexpected(f"has stopped: {', '.join(stopped)}")
         return fault
-
-    def expect_progress(self, counts: list[Counter[str]]) -> None:
-        for kind in {kind for count in counts for kind in count}:
-            done = sum(count[kind] for count in counts)
-            self.done[kind] += done
-            self.idle_windows[kind] = 0 if done else self.idle_windows[kind] + 1
-        if idle := [kind for kind, windows in self.idle_windows.items() if windows >= IDLE_WINDOWS_MAX]:
-            raise Unexpected(f"no progress for {IDLE_WINDOWS_MAX} windows: {', '.join(sorted(idle))}")
 
 
 def expect_no_growth(samples: Samples) -> None:
     limits = tolerances(samples.columns["minutes"][-1])
     trends = {column: trend(samples.columns[column], tolerance) for column, tolerance in limits.items()}
-    print("levels in the last three quarters:")
+    print("levels in the last three quarters, and at the end:")
     for column, found in trends.items():
         print(f"  {column}: {found}")
     if growing := [column for column, found in trends.items() if found.keeps_growing]:
@@ -98,8 +95,10 @@ def soak_in(folder: Path, args: argparse.Namespace, samples: Samples) -> None:
     try:
         soak = Soak(cluster, checker, samples)
         soak.run(args.minutes)
-        print("done:", ", ".join(f"{kind} {count:,}" for kind, count in sorted(soak.done.items())))
+        print("done:", soak.work)
         expect_no_growth(samples)
+        if slowed := soak.work.slowed():
+            raise Unexpected(f"has slowed down: {', '.join(slowed)}")
     except Exception as error:
         # A node that has exited often shows first as some other failure.
         for number, node in enumerate(cluster.nodes, 1):

@@ -67,6 +67,11 @@ def test_a_leak_that_begins_late_or_comes_in_one_step_grows(minutes, count):
     assert verdicts("memory_mib_1", minutes, count, lambda at, *_: 80 + 80 * (at > 0.6)) == {True}
 
 
+@pytest.mark.parametrize(("minutes", "count"), [(90, 240), (1_440, 3_840)])
+def test_a_leak_in_the_last_tenth_grows(minutes, count):
+    assert verdicts("memory_mib_2", minutes, count, lambda at, *_: 80 + 1_000 * max(at - 0.9, 0)) == {True}
+
+
 @RUNS
 def test_one_descriptor_for_each_window_grows(minutes, count):
     assert verdicts("descriptors_1", minutes, count, lambda _, n, __: 40 + n) == {True}

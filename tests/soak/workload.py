@@ -40,20 +40,21 @@ class Workload:
         self.client = lockstead.Client(cluster.endpoints, key=self.key, ca=certificates.ca)
         # A lock that is never released pins the log, unless the leader restates it.
         self.lasting_lock = self.client.lock("lasting", ttl=60)
-        self.lasting_watch = Watcher(lockstead.Client(cluster.nodes[0].url, key=self.key, ca=certificates.ca))
+        lasting_nodes = [lockstead.Client(node.url, key=self.key, ca=certificates.ca) for node in cluster.nodes[:2]]
+        self.lasting_watches = [Watcher(number, client) for number, client in enumerate(lasting_nodes, 1)]
         self.workers: list[Worker] = [self.use_names_once, self.deploy, self.watch, self.ask_questions]
         self.workers += [partial(self.use_pool, number) for number in range(POOL_CLIENTS)]
         for name, kind in [*REDIS_KINDS.items()] * REDIS_CLIENTS_OF_EACH:
             client = kind(len(self.workers), cluster.redis_addresses, History(), self.connect_redis)
             self.workers.append(partial(use_redis, name, client))
 
-    def end_window(self) -> Counter[str]:
-        """Returns what the lasting watch has seen. Each window has new jobs, whose records would stay for ever."""
+    def end_window(self) -> list[Counter[str]]:
+        """Returns what the lasting watches have seen. Each window has new jobs, whose records would stay for ever."""
         if not self.lasting_lock.held:
             raise Unexpected(f"the lock that is held throughout was lost: {self.lasting_lock.lost_reason}")
         for job in self.cluster.ask("/v1/jobs")["jobs"]:
             self.cluster.ask("/v1/admin/jobs/forget", {"name": job["name"], "fence": job["last_start"]["fence"]})
-        return self.lasting_watch.take()
+        return [watch.take() for watch in self.lasting_watches]
 
     def fill_caches(self, names: int) -> None:
         for _ in range(names // BATCH):
@@ -67,7 +68,10 @@ class Workload:
         return Counter({"one-time names": taken})
 
     def use_batch(self) -> int:
-        """Takes new names, each with a new owner, and leaves a few to expire. No other check spans two windows."""
+        """Takes new names, each with a new owner, leaves a few to expire, and returns how many it has released.
+
+        No other check of fencing tokens spans two windows.
+        """
         numbers = itertools.islice(self.names, BATCH)
         asked = [{"acquire": {"name": f"once/{n}", "owner": f"owner-{n}", "ttl_ms": 1_000}} for n in numbers]
         answers = self.cluster.ask("/v1/locks/batch", {"operations": asked})["answers"]
@@ -76,9 +80,9 @@ class Workload:
             if min(fences) <= self.last_fence:
                 raise Unexpected(f"fencing token {min(fences)} was granted after {self.last_fence}")
             self.last_fence = max(fences)
-        if releases := [{"release": {"name": hold["name"], "token": hold["token"]}} for hold in holds[5:]]:
-            self.cluster.ask("/v1/locks/batch", {"operations": releases})
-        return len(holds)
+        releases = [{"release": {"name": hold["name"], "token": hold["token"]}} for hold in holds[5:]]
+        answers = self.cluster.ask("/v1/locks/batch", {"operations": releases})["answers"] if releases else []
+        return sum(answer["status"] == 200 for answer in answers)
 
     def use_pool(self, number: int, history: History, until: float) -> Counter[str]:
         """The checker knows no pools. It gets each grant as that of a single lock, and so finds two holders."""
@@ -158,7 +162,8 @@ def use_redis(name: str, client: RedisClient, history: History, until: float) ->
 class Watcher:
     """Follows the locks of lockstead-chaos. It also counts owners and expiries, which that program's summary lacks."""
 
-    def __init__(self, client: lockstead.Client) -> None:
+    def __init__(self, node: int, client: lockstead.Client) -> None:
+        self.node = node
         self.seen, self.counting = Counter(dict.fromkeys(WATCH_KINDS, 0)), threading.Lock()
         threading.Thread(target=self.follow, args=[client], daemon=True).start()
 
@@ -173,4 +178,4 @@ class Watcher:
         """What it has seen since the last call."""
         with self.counting:
             seen, self.seen = self.seen, Counter(dict.fromkeys(WATCH_KINDS, 0))
-        return seen
+        return Counter({f"{kind} at node {self.node}": count for kind, count in seen.items()})
