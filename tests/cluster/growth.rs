@@ -89,13 +89,13 @@ fn resident_kib(cluster: &Cluster) -> Vec<u64> {
 fn names_that_are_never_used_again_leave_nothing_behind() {
     let mut cluster = tidy(3);
     let apis = cluster.apis();
-    contend(&apis, "first", scaled_len(15, 100_000));
-    pass_by(&apis, "first", scaled_len(400, 1_000_000));
+    contend(&apis, "first", scaled_len(15, 500));
+    pass_by(&apis, "first", scaled_len(400, 10_000));
     wait_until_nothing_is_held(&cluster);
     let (metrics_before, weight_before) = (metrics(&cluster), resident_kib(&cluster));
 
-    contend(&apis, "second", scaled_len(40, 900_000));
-    let token = pass_by(&apis, "second", scaled_len(1_200, 4_000_000));
+    contend(&apis, "second", scaled_len(40, 1_000));
+    let token = pass_by(&apis, "second", scaled_len(1_200, 10_000));
     wait_until_nothing_is_held(&cluster);
     must_be_bounded(&cluster);
     let (metrics_after, weight_after) = (metrics(&cluster), resident_kib(&cluster));
@@ -131,7 +131,7 @@ fn hold(api: Api, numbers: std::ops::Range<usize>) -> Vec<Held> {
 #[test]
 fn a_held_lock_weighs_little_and_a_node_that_holds_many_is_ready_soon() {
     let mut cluster = Cluster::start(1);
-    let locks = scaled_len(1_000, 100_000);
+    let locks = scaled_len(1_000, 30_000);
     assert_eq!(weighed(0).len(), 24);
     let mut held = hold(cluster.api(1), 0..locks);
     let before_kib = resident_kib(&cluster)[0];

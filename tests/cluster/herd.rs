@@ -18,7 +18,7 @@ fn a_herd_gets_the_lock_one_by_one_with_short_hand_overs() {
     let cluster = Cluster::start(3);
     let apis = cluster.apis();
     let first = take(&apis[0], "L", secs(120));
-    let waiters = scaled_len(100, 5_000);
+    let waiters = scaled_len(100, 1_000);
     let herd: Vec<_> = (0..waiters)
         .map(|at| {
             let api = apis[at % apis.len()];

@@ -233,7 +233,7 @@ fn the_metrics_name_only_the_allowed_jobs_and_keep_names_as_text() {
 /// No two of the jobs share a schedule, so each needs a search of its own.
 #[test]
 fn the_first_scrape_counts_every_overdue_job_and_names_a_bounded_number() {
-    let (cluster, count) = (Cluster::start(1), scaled_len(1_100, 10_000));
+    let (cluster, count) = (Cluster::start(1), scaled_len(1_100, 9_999));
     let api = cluster.api(1).patient_for(secs(120));
     divided(count, move |number| {
         let schedule = format!("{} {} {} * * *", number % 60, number / 60 % 60, number / 3_600);

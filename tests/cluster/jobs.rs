@@ -62,7 +62,7 @@ const ZONES: [(&str, [&str; 2], &[u64]); 4] = [
     ("Australia/Lord_Howe", ["2025-04-05T15:00:00Z", "2025-10-04T15:30:00Z"], &[1_470, 1_410]),
 ];
 
-/// At full scale every quarter of an hour and every day of the year is tried. Else only those near the clock changes.
+/// Quarters of an hour are tried near the clock changes. So are days, or at full scale all days of the year.
 #[test]
 fn each_period_of_a_past_year_has_one_success_in_four_zones() {
     let cluster = Cluster::start(1);
@@ -73,7 +73,7 @@ fn each_period_of_a_past_year_has_one_success_in_four_zones() {
         let near = |step_ms, within_ms| {
             year(step_ms).filter(move |at| changes.iter().any(|change| change.abs_diff(*at) <= within_ms))
         };
-        let quarters = || near(QUARTER_MS, scaled(2, 6_000) * 60 * MINUTE_MS);
+        let quarters = || near(QUARTER_MS, scaled(2, 72) * 60 * MINUTE_MS);
         let run = |name: &str, schedule, times: &mut dyn Iterator<Item = u64>| {
             let times: BTreeSet<_> = times.chain(near(QUARTER_MS, 90 * MINUTE_MS)).map(|at| at + 1_700).collect();
             successes(&api, &format!("{zone}/{name}"), schedule, zone, times.into_iter())

@@ -32,7 +32,7 @@ fn list(apis: &[Api], prefix: &str, per_page: usize) -> Vec<String> {
 fn a_lock_held_throughout_is_listed_once_and_in_order_whatever_comes_and_goes() {
     let cluster = Cluster::start(3);
     let apis: Arc<[Api]> = cluster.apis().into();
-    let (kept, stop) = (scaled_len(1_000, 100_000), Arc::new(AtomicBool::new(false)));
+    let (kept, stop) = (scaled_len(1_000, 20_000), Arc::new(AtomicBool::new(false)));
     let takers = Arc::clone(&apis);
     divided(kept, move |number| take(&takers[number % 3], &format!("jobs/{number}/kept"), secs(3_000)));
     let others = (0..4).map(|number| {

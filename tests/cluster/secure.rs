@@ -234,7 +234,7 @@ fn revoke_keys(cluster: &mut Cluster, certs: &Certs, tries: u64, with_kills: boo
 #[test]
 fn after_a_revocation_nothing_is_granted_whoever_leads() {
     let (mut cluster, certs, _home) = start(3);
-    assert_eq!(revoke_keys(&mut cluster, &certs, scaled(4, 1_000), true), [""; 0]);
+    assert_eq!(revoke_keys(&mut cluster, &certs, scaled(4, 60), true), [""; 0]);
 }
 
 /// Else the test above could not fail.

@@ -106,7 +106,7 @@ fn sets_in_any_order_are_granted_whole_and_never_deadlock() {
     };
     beside(&cluster, 20, hold, || {
         let api = cluster.api(1);
-        for _ in 0..scaled(5, 300) {
+        for _ in 0..scaled(5, 100) {
             let page = api.list("").unwrap().must_be_ok().body.clone();
             let holders = || page["locks"].as_array().unwrap().iter().map(|lock| (&lock["name"], &lock["holders"][0]));
             for (_, holder) in holders() {

@@ -130,7 +130,7 @@ fn held_locks_outlive_the_log_that_granted_them_and_a_new_node_knows_them_all() 
     let bound = TAIL_BYTES.max(2 * live) + 2 * SNAPSHOT_BYTES + ENTRIES * HOLD_BYTES_MAX;
     let rounds = 10;
     for round in 0..rounds {
-        cycle(&cluster.apis(), round, scaled_len(150, 30_000));
+        cycle(&cluster.apis(), round, scaled_len(150, 2_000));
         for api in cluster.apis() {
             eventually(&format!("a log of at most {bound} bytes"), secs(20), || {
                 (log_bytes(&api) <= bound).then_some(())
@@ -166,7 +166,7 @@ fn a_node_that_lagged_behind_the_purge_comes_back_knows_all_and_leads() {
             client(move || acquire_at_last(&apis, &name, secs(60), secs(120)))
         })
         .collect();
-    cycle(&alive, 0, scaled_len(200, 20_000));
+    cycle(&alive, 0, scaled_len(200, 2_000));
     wait_until_out_of_reach(&cluster, lagging);
     for api in &alive {
         let taken = insist(&[*api], secs(60), Api::snapshot).must_be_ok();

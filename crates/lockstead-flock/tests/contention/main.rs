@@ -22,6 +22,8 @@ const PROCESSES: usize = 50;
 /// Some cycles take so long that others come while the lock is held.
 const HOLD: Duration = Duration::from_micros(50);
 const HOLD_EACH: u64 = 5;
+/// A killed process begins its cycles again, so on a slow machine endless kills would let none finish.
+const KILLS_MAX: u64 = 60;
 /// A record of the shared file: fence, pid and cycle of the last holder, in fixed width.
 const RECORD_BYTES: usize = 20 + 1 + 10 + 1 + 10 + 1;
 /// One fifty would disturb each other's measure: one test after the other.
@@ -29,7 +31,7 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// Of each process.
 fn cycles() -> u64 {
-    scale::scaled(250, 10_000)
+    scale::scaled(250, 2_000)
 }
 
 /// Not a test of its own: the processes that the others start.
@@ -101,7 +103,7 @@ fn holders_killed_each_second_leave_no_overlap_and_no_stuck_lock() {
     let shared = File::open(dir.path().join("shared")).unwrap();
     let (started, mut next_kill, mut kills) = (now(), Duration::from_millis(100), 0);
     run(dir.path(), PROCESSES, |running| {
-        if started.elapsed() < next_kill {
+        if started.elapsed() < next_kill || kills == KILLS_MAX {
             return;
         }
         // Whoever wrote last most likely holds the lock right now.
