@@ -1,5 +1,5 @@
 //! `LOCKSTEAD_TEST_SCALE`: 1 (the default) lets the suite end within minutes on two cores, `full` takes sizes that
-//! two cores get through in about half an hour, and a number in between multiplies the small sizes up to those.
+//! are meant for two idle cores, and a number in between multiplies the small sizes up to those.
 
 use std::sync::LazyLock;
 
