@@ -30,10 +30,13 @@ use crate::commands::{
     acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
     man, member, pause, recover, release, renew, sequence, setup, status, top, upgrade, waiting, watch, whoami,
 };
+use crate::output::logging::STDERR;
 use crate::output::{Exit, Failure, say};
 
 fn main() {
-    run().unwrap_or_else(Failure::report).now()
+    let exit = run().unwrap_or_else(Failure::report);
+    STDERR.drain();
+    exit.now()
 }
 
 fn run() -> Result<Exit, Failure> {
@@ -48,7 +51,8 @@ fn run() -> Result<Exit, Failure> {
         Command::Setup(args) => setup::run(&args),
         Command::Dev(args) => dev::run(&args),
         Command::Exec(args) => exec::run(&args),
-        Command::ExecHold(args) => exec::hold(&args),
+        // `exec` acts on the end of its holder, so that must not wait for a reader of stderr.
+        Command::ExecHold(args) => exec::hold(&args).unwrap_or_else(Failure::report).now(),
         Command::ExecRelay { group } => exec::relay(group),
         Command::ExecRun(args) => Err(exec::become_command(&args)),
         Command::Acquire(args) => acquire::run(args),

@@ -17,6 +17,8 @@ use nix::sys::signal::{SigSet, SigmaskHow};
 const WAITING_BYTES_MAX: i64 = 4 * 1024 * 1024;
 /// How long a flush waits for the queued lines.
 const FLUSH_TIME_MAX: Duration = Duration::from_millis(100);
+/// How long an orderly exit waits for them. Lines that are left then are lost, and nothing can say so.
+const DRAIN_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// A queue of lines and the thread that writes them. Dropping it lets the thread write what is left and end.
 pub(crate) struct LineQueue {
@@ -29,7 +31,7 @@ pub(crate) struct LineQueue {
 enum Item {
     /// A line, including its newline.
     Line(Vec<u8>),
-    /// A marker. The writer drops it once all earlier lines are written, which wakes the caller of `flush`.
+    /// A marker. The writer drops it once all earlier lines are written, which wakes whoever waits for them.
     Flush(Sender<()>),
 }
 
@@ -70,9 +72,18 @@ impl LineQueue {
 
     /// Waits until the queued lines are written, for at most [`FLUSH_TIME_MAX`].
     pub(crate) fn flush(&self) {
+        self.wait_until_written(FLUSH_TIME_MAX);
+    }
+
+    /// Waits until the queued lines are written, for at most [`DRAIN_TIME_MAX`].
+    pub(crate) fn drain(&self) {
+        self.wait_until_written(DRAIN_TIME_MAX);
+    }
+
+    fn wait_until_written(&self, within: Duration) {
         let (flush, passed) = mpsc::channel();
         if self.queue.send(Item::Flush(flush)).is_ok() {
-            let _passed_or_late = passed.recv_timeout(FLUSH_TIME_MAX);
+            let _passed_or_late = passed.recv_timeout(within);
         }
     }
 }

@@ -1,13 +1,15 @@
 //! Logs that cannot be written cost lines and nothing else, and no line tells a secret.
 
+use std::net::TcpStream;
+
 use rustix::process::Signal;
 use serde_json::json;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{eventually, ms, secs};
+use crate::harness::clock::{eventually, ms, now, pause_until, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{client, done};
-use crate::harness::locker::insist;
+use crate::harness::locker::{insist, take};
 
 /// Lines that a node could not write yet, or never will.
 fn has_unwritten(api: Api) -> bool {
@@ -51,6 +53,28 @@ fn full_and_unread_logs_and_hangups_cost_no_node_over_twelve_changes_of_leader()
     }
     let late = says(unread, "SIGHUP is ignored");
     assert!(!late.contains("log lines were dropped"), "they had room to wait: {late}");
+}
+
+#[test]
+fn a_node_that_stops_waits_for_a_late_reader_of_its_log_but_not_for_ever() {
+    let mut cluster = Setup::of(1).with_piped_logs().with_args(&["--log-locks", "*"]).start();
+    let node = cluster.node(1);
+    node.log_pipe().stall().unwrap();
+    take(&node.api(), "last", secs(60));
+    node.signal(Signal::TERM);
+    eventually("it stops", secs(20), || TcpStream::connect(node.api_address).err());
+    let lateness = ms(400);
+    pause_until(now() + lateness);
+    node.log_pipe().mend().unwrap();
+    assert!(node.wait_for_exit(secs(20)).success());
+    eventually("the grant is logged", secs(10), || node.output().contains(r#"granted lock="last""#).then_some(()));
+
+    node.start();
+    cluster.wait_until_ready();
+    let node = cluster.node(1);
+    node.log_pipe().stall().unwrap();
+    node.signal(Signal::TERM);
+    assert!(node.wait_for_exit(secs(20)).success());
 }
 
 /// How a log might show bytes: as text, as a list.
