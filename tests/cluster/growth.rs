@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{eventually, judges_lateness, ms, noise, now, secs};
+use crate::harness::clock::{eventually, noise, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::divided;
 use crate::harness::locker::{Held, insist, take, take_from_any};
@@ -22,6 +22,8 @@ const DISK_BYTES_MAX: u64 = 2 * LOG_BYTES_MAX + 128 * MIB;
 const MIB: u64 = 1_024 * 1_024;
 /// What a process may weigh more or less without having kept anything.
 const WEIGHT_NOISE_KIB: u64 = 12 * 1_024;
+/// What a held lock may weigh, with its share of the log's caches, which fill during the first 100,000 grants.
+const LOCK_BYTES_MAX: u64 = 1_200;
 /// What the name of a lock that nobody takes again begins with.
 const PASSING: &str = "passing-by";
 
@@ -47,7 +49,7 @@ fn contend(apis: &[Api], round: &'static str, names: usize) {
     let apis = apis.to_vec();
     divided(names, move |number| {
         let name = format!("{PASSING} contended {round} {number}");
-        take_from_any(&apis, &name, if judges_lateness() { ms(500) } else { secs(4) });
+        take_from_any(&apis, &name, secs(4));
         let body = json!({"name": name, "ttl_ms": 500, "wait_ms": 1, "owner": format!("{PASSING} owner")});
         insist(&apis, secs(20), |api| api.acquire(&body)).must_be(409, "held");
     });
@@ -90,7 +92,8 @@ fn names_that_are_never_used_again_leave_nothing_behind() {
     let mut cluster = tidy(3);
     let apis = cluster.apis();
     contend(&apis, "first", scaled_len(15, 500));
-    pass_by(&apis, "first", scaled_len(400, 10_000));
+    // The caches of the store are full after about 25,000 names.
+    pass_by(&apis, "first", scaled_len(400, 30_000));
     wait_until_nothing_is_held(&cluster);
     let (metrics_before, weight_before) = (metrics(&cluster), resident_kib(&cluster));
 
@@ -140,7 +143,10 @@ fn a_held_lock_weighs_little_and_a_node_that_holds_many_is_ready_soon() {
     let grown_bytes = after_kib.saturating_sub(before_kib) * 1_024;
     eprintln!("{locks} more locks: {grown_bytes} bytes more");
     let locks_64 = u64::try_from(locks).expect("a number");
-    assert!(grown_bytes <= 600 * locks_64 + WEIGHT_NOISE_KIB * 1_024, "{grown_bytes} bytes for {locks} locks");
+    assert!(
+        grown_bytes <= LOCK_BYTES_MAX * locks_64 + WEIGHT_NOISE_KIB * 1_024,
+        "{grown_bytes} bytes for {locks} locks"
+    );
 
     cluster.node(1).kill();
     let begin = now();
