@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::harness::api::{Api, percent_encoded};
 use crate::harness::clock::{ms, now, pause_until, secs};
-use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::cluster::Setup;
 use crate::harness::gather::{all, client, divided, done};
 use crate::harness::locker::{acquire_at_last, take};
 use crate::harness::proxy::Mode;
@@ -30,7 +30,7 @@ fn list(apis: &[Api], prefix: &str, per_page: usize) -> Vec<String> {
 
 #[test]
 fn a_lock_held_throughout_is_listed_once_and_in_order_whatever_comes_and_goes() {
-    let cluster = Cluster::start(3);
+    let cluster = Setup::steady(3).start();
     let apis: Arc<[Api]> = cluster.apis().into();
     let (kept, stop) = (scaled_len(1_000, 20_000), Arc::new(AtomicBool::new(false)));
     let takers = Arc::clone(&apis);
