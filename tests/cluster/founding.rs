@@ -45,7 +45,7 @@ impl Founders {
     fn wait_until_ready(&self, nodes: &[usize]) {
         eventually("they are ready", secs(60), || {
             let outputs = || nodes.iter().map(|at| self.nodes[*at].output()).collect::<String>();
-            let ready = nodes.iter().all(|at| self.api(*at).is_ready());
+            let ready = nodes.iter().all(|at| self.api(*at).is_ready_among(nodes.len()));
             assert!(!outputs().contains("panicked"), "{}", outputs());
             ready.then_some(())
         });

@@ -26,5 +26,7 @@ pub(crate) fn noise() -> Duration {
 /// When it does not come true in time.
 #[track_caller]
 pub(crate) fn eventually<T>(what: &str, within: Duration, probe: impl FnMut() -> Option<T>) -> T {
-    wait_for(within, probe).unwrap_or_else(|| panic!("not within {within:?}: {what}"))
+    // A panic in a closure would not name the caller's line.
+    let Some(found) = wait_for(within, probe) else { panic!("not within {within:?}: {what}") };
+    found
 }

@@ -20,7 +20,6 @@ use super::node::{LOCKSTEAD, Node};
 use super::ports::free_address;
 
 const START_WITHIN: Duration = secs(30);
-const LOG_LINES_SHOWN: usize = 60;
 
 /// How a cluster is to be.
 #[derive(Debug)]
@@ -205,17 +204,8 @@ impl Cluster {
 
     pub(crate) fn wait_until_ready(&self) {
         eventually("every node is a voter and knows the leader", START_WITHIN, || {
-            self.nodes.values().all(|node| node.api().is_ready() && self.sees_all_voters(node)).then_some(())
+            self.nodes.values().all(|node| node.api().is_ready_among(self.nodes.len())).then_some(())
         });
-    }
-
-    fn sees_all_voters(&self, node: &Node) -> bool {
-        let Ok(view) = node.api().patient_for(secs(1)).cluster() else { return false };
-        let members = view.body["members"].as_array().cloned().unwrap_or_default();
-        members.len() == self.nodes.len()
-            && members.iter().all(|member| member["role"] == "leader" || member["role"] == "follower")
-            // While the last of them gets its vote, the others still have to agree among themselves as well.
-            && view.body["failures_tolerated"] == (members.len() - 1) / 2
     }
 
     /// Who leads, as the nodes that are given say: the leader of the highest term, if it says so itself.
@@ -299,20 +289,6 @@ impl Cluster {
         for (id, node) in &self.nodes {
             let body = json!({"name": format!("works through {id}"), "ttl_ms": 2_000});
             insist(&[node.api()], secs(15), |api| api.acquire(&body)).must_be_ok();
-        }
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        if !std::thread::panicking() {
-            return;
-        }
-        for node in self.nodes.values() {
-            let output = node.output();
-            let lines: Vec<&str> = output.lines().collect();
-            let shown = lines.len().saturating_sub(LOG_LINES_SHOWN);
-            eprintln!("--- node {}, the last of {} lines\n{}", node.id, lines.len(), lines[shown..].join("\n"));
         }
     }
 }

@@ -86,7 +86,8 @@ impl Held {
     }
 }
 
-/// Asks one node after the other until one decides: anything but a 503 or a lost connection.
+/// Asks one node after the other until one decides: anything but a 503, a lost connection or `change_in_progress`.
+/// Nodes change the membership by themselves, to record each start.
 ///
 /// # Panics
 /// When none does in time.
@@ -95,7 +96,7 @@ pub(crate) fn insist(apis: &[Api], within: Duration, ask: impl Fn(&Api) -> io::R
     let until = now() + within;
     for api in apis.iter().cycle() {
         let last = match ask(api) {
-            Ok(answer) if answer.status != 503 => return answer,
+            Ok(answer) if answer.status != 503 && answer.code() != "change_in_progress" => return answer,
             undecided => undecided,
         };
         assert!(now() < until, "nobody decided within {within:?}; last: {last:?}");

@@ -59,6 +59,19 @@ impl Api {
         self.membership("POST", "/v1/admin/leader", &json!({"to": to}))
     }
 
+    /// Whether this node is ready, and sees so many members, all of them healthy voters.
+    pub(crate) fn is_ready_among(&self, voters: usize) -> bool {
+        if !self.is_ready() {
+            return false;
+        }
+        let Ok(view) = self.patient_for(secs(1)).cluster() else { return false };
+        let members = view.body["members"].as_array().cloned().unwrap_or_default();
+        members.len() == voters
+            && members.iter().all(|member| member["role"] == "leader" || member["role"] == "follower")
+            // While the last of them gets its vote, the others still have to agree among themselves as well.
+            && view.body["failures_tolerated"] == (voters - 1) / 2
+    }
+
     /// The role of a node, as this one sees it; `None` if it is no member.
     pub(crate) fn role_of(&self, id: u64) -> Option<String> {
         let view = self.cluster().ok()?;

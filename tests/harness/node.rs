@@ -16,6 +16,7 @@ use super::clock::eventually;
 
 /// The binary under test.
 pub(crate) const LOCKSTEAD: &str = env!("CARGO_BIN_EXE_lockstead");
+const LOG_LINES_SHOWN: usize = 60;
 
 /// One node. It ends with the process that started it.
 #[derive(Debug)]
@@ -26,6 +27,17 @@ impl Deref for Node {
 
     fn deref(&self) -> &node::Node {
         &self.0
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let output = self.output();
+            let lines: Vec<&str> = output.lines().collect();
+            let shown = lines.len().saturating_sub(LOG_LINES_SHOWN);
+            eprintln!("--- node {}, the last of {} lines\n{}", self.id, lines.len(), lines[shown..].join("\n"));
+        }
     }
 }
 
