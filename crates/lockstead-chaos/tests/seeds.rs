@@ -60,7 +60,8 @@ const OTHERS: [Bug; 9] = [
     bug("dead-waiter-granted", 60, ""),
     bug("request-id-forgotten", 60, "--faults kill-leader,stop-leader,restart-leader-fast"),
     bug("ack-before-sync", 60, "--faults kill-all,kill-leader"),
-    bug("leads-too-early", 60, ""),
+    // The new leader must get requests before its first commit. That is common after a handover, and rare after a kill.
+    bug("leads-too-early", 30, "--faults transfer"),
     // What is given up has to commit late while the term lasts.
     bug("batch-given-up", 90, "--faults hiccup"),
     // A deposed leader only answers from its table as long as it has written nothing since it was cut off.
