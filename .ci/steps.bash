@@ -21,7 +21,6 @@ step() {
 }
 
 # The steps that are declared from here on need this step. It runs before them, and they are skipped if it fails.
-# An empty name ends that.
 later_steps_need() { step_prerequisite=$1; }
 
 # Until the output of the build is on the disk, it slows down the syncs of the nodes in the tests.
