@@ -35,8 +35,6 @@ TOPICS = (
     *("losses", "terms", "owners", "jobs", "overload", "pools", "watch", "inputs", "names"),
 )
 CLIENTS = *LANGUAGES, "cli"
-# The clients per case with --sample. Each client still runs all cases of faults.py.
-SAMPLE = 2
 # The locks that the cases about lists find.
 CROWD = 1_100
 # A lock that is released while no node leads goes to whoever asks the next leader first.
@@ -51,7 +49,6 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("languages", nargs="*", metavar="LANGUAGE", help=f"of {', '.join(CLIENTS)} [default: all]")
     parser.add_argument("--only", default="", metavar="WORD", help="only the cases with this word in their names")
-    parser.add_argument("--sample", action="store_true", help=f"most cases for only {SAMPLE} clients each")
     parser.add_argument("--kill", type=float, metavar="N", help="kill the leader every N seconds")
     parser.add_argument("--through", action="append", default=[], choices=CONFIGURATIONS, help="may be given twice")
     parser.add_argument("--verbose", action="store_true", help="also print the cases that pass or are left out")
@@ -133,8 +130,8 @@ def run(args, folder):
         running = [disturbed.submit(disturb, language) for language in args.languages if disturbing]
         running += [
             calm.submit(attempt, case, language, cluster, balancer)
-            for turn, case in enumerate(wanted)
-            for language in (sample(case, turn, args.languages) if args.sample else args.languages)
+            for case in wanted
+            for language in args.languages
             for balancer in balancers or [None]
         ]
         for future in running:
@@ -144,12 +141,6 @@ def run(args, folder):
         is_over.set()
         if killing:
             killing.result()
-
-
-def sample(case, turn, languages):
-    """The clients whose turn it is, among those to which the case applies."""
-    able = [language for language in languages if language not in getattr(case, "left_out", {})]
-    return [able[(SAMPLE * turn + at) % len(able)] for at in range(min(SAMPLE, len(able)))]
 
 
 def outcome_of(case, setting):
