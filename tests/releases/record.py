@@ -8,6 +8,7 @@ import subprocess
 import tarfile
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,8 @@ from nodes import LOCK, PATIENCE, UNLOCK, Certificates, Node, eventually, requir
 DAY_MS = 86_400_000
 ACQUIRE, RENEW, RELEASE = (f"/v1/locks/{call}" for call in ("acquire", "renew", "release"))
 DECLARE, PAUSE, RESUME = "/v1/jobs/declare", "/v1/admin/jobs/pause", "/v1/admin/jobs/resume"
+CANCEL = "/v1/locks/cancel"
+PAUSE_LOCK = "/v1/admin/locks/pause"
 NIGHTLY = {"schedule": "0 3 * * *", "zone": "UTC"}
 
 Json = dict[str, Any]
@@ -162,7 +165,7 @@ def store_job_settings(node: Node, prefix: str) -> Requests:
     """Declared, paused and resumed jobs. The resumed one has missed only a period that began during its pause."""
     node.ok(DECLARE, NIGHTLY | {"name": f"{prefix}declared"})
     node.ok(DECLARE, NIGHTLY | {"name": f"{prefix}own-limit", "overdue_after_ms": 90_000})
-    begins = int(time.time()) + 4
+    begins = int(time.time()) + 10
     soon = {"schedule": time.strftime("%S %M %H * * *", time.gmtime(begins))}
     for name, due in (f"{prefix}paused", NIGHTLY), (f"{prefix}resumed", soon):
         run_job(node, name, due, result="done")
@@ -232,6 +235,129 @@ def store_full_key(node: Node, binary: Path) -> str:
     return key
 
 
+def release(node: Node, grant: Json, **end: object) -> None:
+    node.ok(RELEASE, {"name": grant["name"], "token": grant["token"], **end})
+
+
+def acquire_after_wait(node: Node, name: str) -> Json:
+    earlier = node.ok(ACQUIRE, {"name": name, "ttl_ms": DAY_MS})
+    with ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(node.ok, ACQUIRE, {"name": name, "ttl_ms": DAY_MS, "wait_ms": 9_000})
+        eventually("the waiter is queued", lambda: node.ok(f"/v1/locks/get?name={name}")["waiters"], PATIENCE)
+        release(node, earlier)
+        return waiting.result()
+
+
+def store_ends(node: Node, prefix: str) -> None:
+    """History: a wait, each result of work without a schedule, and a cancelled grant."""
+    release(node, acquire_after_wait(node, f"{prefix}waited"), result="failed", exit_code=3)
+    for result in "done", "timed_out":
+        release(node, node.ok(ACQUIRE, {"name": f"{prefix}{result}"}), result=result)
+    cancelled = {"name": f"{prefix}cancelled", "request_id": f"a-cancelled-id-of-{prefix}"}
+    node.ok(ACQUIRE, cancelled)
+    node.ok(CANCEL, cancelled)
+
+
+def store_notes(node: Node, prefix: str) -> Requests:
+    """Pauses and sequence numbers of free locks, and one of each that was taken back."""
+    for locks in {"name": f"{prefix}deployed"}, {"names": [f"{prefix}both", f"{prefix}reset"]}:
+        for number in 6, 7:
+            grant = node.ok(ACQUIRE, locks | {"sequence": number, "metadata": {"host": "ci-3"}})
+            release(node, grant)
+    node.ok("/v1/admin/locks/reset-sequence", {"name": f"{prefix}reset", "fence": grant["fence"]})
+    for name in "both", "frozen", "resumed":
+        node.ok(PAUSE_LOCK, {"name": f"{prefix}{name}", "reason": "the sale is on"})
+    node.ok("/v1/admin/locks/resume", {"name": f"{prefix}resumed"})
+    return [
+        (ACQUIRE, {"name": f"{prefix}deployed", "sequence": 6}),
+        (ACQUIRE, {"name": f"{prefix}frozen"}),
+    ]
+
+
+def store_missed_periods(node: Node, prefix: str) -> None:
+    """Two jobs that have missed a period. Then one was paused and resumed, and the other got a new schedule."""
+    begins = int(time.time()) + 10
+    soon = {"schedule": time.strftime("%S %M %H * * *", time.gmtime(begins)), "zone": "UTC", "overdue_after_ms": 1_000}
+    resumed = {"name": f"{prefix}missed-before-pause"}
+    rescheduled = {"name": f"{prefix}missed-before-schedule"}
+    for job in resumed, rescheduled:
+        node.ok(DECLARE, job | soon)
+    require(time.time() < begins - 1, "the declaration came too late: try again on an idle machine")
+    time.sleep(begins + 2 - time.time())
+    node.ok(PAUSE, resumed | {"reason": "the database is being moved"})
+    node.ok(RESUME, resumed)
+    node.ok(DECLARE, rescheduled | NIGHTLY)
+    jobs = node.ok(f"/v1/jobs?prefix={prefix}missed-")["jobs"]
+    require([job["overdue"] for job in jobs] == [True, True], f"a missed period was excused: {jobs}")
+
+
+def store_level_4(node: Node, prefix: str) -> Requests:
+    """All that level 4 stores without a hold. So a snapshot that follows lets the node delete its log."""
+    store_ends(node, prefix)
+    store_missed_periods(node, prefix)
+    refused = store_notes(node, prefix)
+    reads: Requests = [(f"/v1/{what}?prefix={prefix}", None) for what in ("jobs", "locks/history")]
+    reads += [(f"/v1/locks/list?has={note}&prefix={prefix}", None) for note in ("pause", "sequence")]
+    return reads + refused
+
+
+def store_timed_pause(node: Node) -> Requests:
+    """The longest pause that ends by itself. It is in no recorded list, because it will be gone in ten years."""
+    node.ok(PAUSE_LOCK, {"name": "timed-pause", "reason": "the sale is on", "for_ms": 3_650 * DAY_MS})
+    return [("/v1/locks/get?name=timed-pause", None)]
+
+
+def store_small_renewals(node: Node, prefix: str) -> Requests:
+    """Holds of an hour, which only the small records of their renewals extend to a day."""
+    asked = [{"name": f"{prefix}renewed"}, {"names": [f"{prefix}renewed/a", f"{prefix}renewed/b"]}]
+    grants = [node.ok(ACQUIRE, locks | {"ttl_ms": DAY_MS // 24}) for locks in asked]
+    alone, batched = ({"name": grant["name"], "token": grant["token"], "ttl_ms": DAY_MS} for grant in grants)
+    node.ok(RENEW, alone)
+    node.ok("/v1/locks/batch", {"operations": [{"renew": batched}]})
+    journal = b"".join(path.read_bytes() for path in node.folder.glob(f"d{node.id}/node/log/journal/*.seg"))
+    for grant in grants:
+        # The start of a `Record::Renew` in bincode: its variant, the fencing token and the TTL.
+        small = b"\x0c\xfd" + grant["fence"].to_bytes(8, "little") + b"\xfc" + DAY_MS.to_bytes(4, "little")
+        require(small in journal, f"the log has no small renewal of {grant['name']}")
+    return [(f"/v1/locks/list?prefix={prefix}renewed", None), (RENEW, alone | {"ttl_ms": None})]
+
+
+def store_holds_of_level_4(node: Node, prefix: str) -> Requests:
+    """Renewed holds, one that was waited for, one whose log entry has two parts, and one that is yet to be cancelled."""
+    requests = store_small_renewals(node, prefix)
+    waited = acquire_after_wait(node, f"{prefix}waited")
+    node.ok(ACQUIRE, {"name": f"{prefix}large", "ttl_ms": DAY_MS, "metadata": {"filler": "x" * 4_050}})
+    unseen = {"name": f"{prefix}unseen", "request_id": f"an-unseen-id-of-{prefix}"}
+    release(node, node.ok(ACQUIRE, {"name": unseen["name"], "sequence": 6}))
+    node.ok(ACQUIRE, unseen | {"sequence": 7, "ttl_ms": DAY_MS})
+    return [
+        *requests,
+        (RELEASE, {"name": waited["name"], "token": waited["token"]}),
+        # The cancel gives the grant back, so the earlier sequence number counts again.
+        (CANCEL, unseen),
+        (f"/v1/locks/get?name={unseen['name']}", None),
+    ]
+
+
+def waits_in_history(node: Node) -> dict[str, int]:
+    """The wait of the last holder of each lock that was waited for."""
+    holds = node.ok("/v1/locks/history?prefix=level-4/&contains=waited")["holds"]
+    waits = {hold["name"]: hold["waited_ms"] for hold in reversed(holds)}
+    require(waits and all(waits.values()), f"the history lacks a wait: {waits}")
+    return waits
+
+
+def lasting_response(node: Node, request: tuple[Any, ...]) -> tuple[int, Any]:
+    """On a busy machine the status reports trouble that passes. A test could not get that response again."""
+
+    def untroubled() -> tuple[int, Any] | None:
+        status, answer = node.insist(*request)
+        is_troubled = request[0] == "/v1/admin/cluster" and answer.keys() & {"overload", "unhealthy"}
+        return None if is_troubled else (status, answer)
+
+    return eventually("the cluster has no trouble", untroubled, PATIENCE)
+
+
 def record(binary, out, home):
     lines = list(dict.fromkeys(options(binary)))
     (out / "options.txt").write_text("".join(f"{line}\n" for line in lines))
@@ -239,19 +365,23 @@ def record(binary, out, home):
     is_first = "cert --help" not in lines
     *nodes, removed = plan(home, None if is_first else Certificates(binary, home / "certs"), is_first)
     first, has_level_2, has_level_3 = nodes[0], "job --help" in lines, "job pause --help" in lines
+    has_level_4 = "pause --help" in lines
     first.options += ["--redis-listen=127.0.0.1:0"] * has_level_2
     start(nodes, binary)
     start([removed], binary)
     first.output(binary, "member", "remove", "4")
     removed.must_exit(12)
     key = None if is_first else first.output(binary, "key", "new", "operator", "--allow", "admin:*").strip()
+    # Before the first lasting hold, so that the log is deleted and only the snapshot has these.
+    of_level_4 = store_level_4(first, "level-4/snapshot/") + store_timed_pause(first) if has_level_4 else []
     # Before the snapshot, so that it has the records of the jobs.
     commands = store_redis_lock(first, key) if has_level_2 else []
     of_level_2 = store_terms(first) + store_jobs(first) + store_state_lock(first) if has_level_2 else []
     facts = {"key": key}
     if has_level_3:
         facts["full_key"] = store_full_key(first, binary)
-        store_misjudged_jobs(first)
+        if not has_level_4:
+            store_misjudged_jobs(first)
         in_snapshot = store_level_3(first, key, "snapshot/")
     requests = store_locks(nodes)
     if has_level_3:
@@ -262,6 +392,9 @@ def record(binary, out, home):
         for more_requests, more_commands in in_snapshot, store_level_3(first, key, "log/"):
             requests += more_requests
             commands += more_commands
+    if has_level_4:
+        facts["level"] = first.ok("/v1/admin/upgrade")["level"]
+        requests += of_level_4 + store_level_4(first, "level-4/log/") + store_holds_of_level_4(first, "level-4/held/")
     if not is_first:
         requests += store_cooldown_and_done(first)
         (home / "locks").mkdir()
@@ -271,6 +404,8 @@ def record(binary, out, home):
     requests += [("/v1/admin/members/2/promote", {}), ("/v1/admin/snapshot", {}), ("/v1/admin/cluster", None)]
     requests += [("/readyz", None), ("/livez", None)]
     backup = json.loads(first.output(binary, "backup", "save", home / "backup", "--json"))
+    # The tests compare this with `backup inspect`, which can't know the age.
+    backup.pop("age_ms", None)
     for node in nodes:
         node.kill()
     with tarfile.open(out / "files.tar.gz", "x:gz") as archive:
@@ -285,10 +420,12 @@ def record(binary, out, home):
     first.lead()
     facts["calls"] = [
         dict(zip(("path", "body", "method"), request, strict=False))
-        | dict(zip(("status", "answer"), first.insist(*request), strict=True))
+        | dict(zip(("status", "answer"), lasting_response(first, request), strict=True))
         for request in requests
     ]
     facts["redis"] = [{"command": command, "reply": first.redis(key, *command)} for command in commands]
+    if has_level_4:
+        facts["waits"] = waits_in_history(first)
     (out / "cluster.json").write_text(json.dumps(facts, indent=1) + "\n")
     metrics = re.findall(r"^# TYPE (.*\n)", first.ok("/metrics"), re.MULTILINE)
     (out / "metrics.txt").write_text("".join(sorted(metrics)))
