@@ -9,6 +9,7 @@ Invariants:
 from __future__ import annotations
 
 import math
+import os
 import random
 from collections import Counter
 from collections.abc import Callable
@@ -19,6 +20,7 @@ from ._address import Address
 from ._answers import ACQUIRE, LIVEZ, RENEW, UNMISTAKABLE, Answer
 from ._cluster import Cluster
 from ._exchange import Exchange, Fault, Trouble
+from ._forks import stop_in_child
 from ._http import Response, encode
 from ._inputs import Json, ms
 from ._steps import Steps, Wait, now
@@ -41,18 +43,20 @@ SILENT = Trouble(Fault.PASSING, "timed out")
 
 
 class Budget(NamedTuple):
-    """The time of a call, which all its requests share. The fields are times of `now`."""
+    """The time of a call, which all its requests share. The fields are times of `now`, except for `pid`."""
 
     started: float
     wait_end: float
     end: float
     # The end if waiting can't help: only strangers answer, or only nodes that refuse the caller's clock.
     hopeless_end: float
+    # The process that makes the call. No other may send its requests.
+    pid: int
 
     @classmethod
     def of(cls, timeout: float, wait: float = 0.0) -> Budget:
         started = now()
-        return cls(started, started + wait, started + wait + timeout, started + timeout)
+        return cls(started, started + wait, started + wait + timeout, started + timeout, os.getpid())
 
     def without_wait(self) -> Budget:
         return self._replace(wait_end=self.started)
@@ -381,6 +385,7 @@ class Ask:
         self._next_start = started + (delay if is_last else self._slow)
         self._last_start[address], self._is_try_owed = started, False
         self._tries.append(_Try(exchange, key, body, has_more_wait=has_more_wait))
+        stop_in_child(self._budget.pid)  # A signal handler may have forked during this step.
         exchange.advance()
 
     def _acquire_at(self, started: float) -> tuple[Json, bool]:

@@ -38,8 +38,11 @@ async def take_token(calls: Calls, terms: Terms) -> str:
 
 
 async def _clean_up(steps: Steps[None], error: BaseException) -> None:
-    """A coroutine that is being closed can't await any more. It blocks for that moment instead."""
-    if isinstance(error, GeneratorExit):
+    """A coroutine that is being closed can't await any more. It blocks for that moment instead.
+
+    So does one in a forked child, where asyncio no longer finds the running loop.
+    """
+    if isinstance(error, GeneratorExit) or not _is_in_loop():
         _steps.run(steps)
     else:
         await _loop.run(steps)

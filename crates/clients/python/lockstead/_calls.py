@@ -134,6 +134,8 @@ class Calls:
 
     def end(self, hold: Hold, ending: Ending) -> Steps[None]:
         """Ends a guard: releases its lock, or keeps it from everyone until `keep` seconds after its grant."""
+        if hold.is_inherited:  # The child of a fork must not repeat an ending that was interrupted there.
+            return
         keep, result = ending
         request = _release_of(hold, ending)
         if result == "done":
@@ -233,7 +235,7 @@ class Calls:
             copy = {**request, "request_id": secrets.token_hex(16)}
             if _registry.is_nested(claim):  # Any labels would replace those of the outer guard.
                 del copy["metadata"]
-            claim.leftovers = leftovers = Leftovers(self._cluster, copy)
+            claim.leftovers = leftovers = Leftovers(self._cluster, copy, budget.pid)
             reply, is_unsure = yield from self._ask_for_lock(claim, copy, budget, ticket)
             _pass_on_warnings(terms.names[0], reply.answer)
             if reply.answer.status != 200:

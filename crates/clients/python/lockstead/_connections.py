@@ -9,11 +9,12 @@ import ssl
 import weakref
 from collections import deque
 from collections.abc import Generator
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any, Optional
 
 from . import _green
 from ._address import Address
+from ._forks import stop_in_child
 from ._interrupts import is_from_handler, start_thread
 from ._steps import Interest, T, now, ready
 
@@ -34,6 +35,7 @@ class Connection:
 
     def __init__(self, family: int) -> None:
         self.socket = _socket.socket(family, socket.SOCK_STREAM)
+        self.is_idle = False
         self.idle_since = 0.0
         self._pid = os.getpid()
         self._tls: _Tls | None = None
@@ -91,6 +93,20 @@ class Connection:
             if is_from_handler(error):
                 raise
 
+    def leave_to_parent(self) -> None:
+        """Closes a forked child's copy of the socket.
+
+        The child's event loop or hub may still watch the descriptor of a request, and would take the next file with
+        that number for it. So a socket that leads nowhere keeps the number, for as long as the child lives.
+        """
+        if self.is_idle:
+            return self.close()
+        _open.discard(self)
+        descriptor = self.socket.detach()
+        # Without a free descriptor the copy stays open, but nothing uses it.
+        with suppress(OSError), closing(_socket.socket(socket.AF_UNIX)) as nowhere:
+            os.dup2(nowhere.fileno(), descriptor, inheritable=False)
+
     def _send_raw(self, data: bytes) -> Progress[None]:
         while data:
             with suppress(BlockingIOError):
@@ -140,6 +156,7 @@ class Pool:
 
     def __init__(self, tls: ssl.SSLContext | None) -> None:
         self._tls = tls
+        self._pid = os.getpid()
         self._idle: dict[Address, deque[Connection]] = {}
         self._lookups: dict[Address, _Lookup] = {}
         # The IP address at which each name's latest connection was begun and has not succeeded.
@@ -154,6 +171,7 @@ class Pool:
                 connection = self._idle[address].pop()
             except LookupError:
                 return None
+            connection.is_idle = False
             descriptor = connection.socket.fileno()
             if descriptor >= 0 and not ready([Interest(descriptor, writes=False)]):
                 return connection
@@ -164,6 +182,7 @@ class Pool:
         if len(idle) >= IDLE_PER_ADDRESS_MAX:
             connection.close()
         else:
+            connection.is_idle = True
             connection.idle_since = now()
             idle.append(connection)
 
@@ -186,6 +205,7 @@ class Pool:
             connection, is_connected = None, False
             try:
                 connection = Connection(family)
+                stop_in_child(self._pid)
                 yield from connection.connect(target)
                 is_connected = True
                 self._unproven.pop(address, None)
@@ -248,7 +268,7 @@ def _close_idle(idle: dict[Address, deque[Connection]], age: float) -> None:
 def _close_in_child() -> None:
     """Otherwise a child would keep its parent in the queue of a lock, even after the parent's death."""
     for connection in list(_open):
-        connection.close()
+        connection.leave_to_parent()
 
 
 _open: weakref.WeakSet[Connection] = weakref.WeakSet()

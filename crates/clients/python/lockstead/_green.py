@@ -72,7 +72,7 @@ def wait(library: str, sockets: Sequence[tuple[int, bool]], timeout: float) -> N
             hubs.notify_opened(descriptor)
         reading = [descriptor for descriptor, writes in sockets if not writes]
         writing = [descriptor for descriptor, writes in sockets if writes]
-        with suppress(hubs.IOClosed):  # A fork has closed the socket. The call will see that.
+        with suppress(hubs.IOClosed):  # A forked child has closed all its files. The call will end there.
             _module("eventlet.green.select").select(reading, writing, [], timeout)
 
 

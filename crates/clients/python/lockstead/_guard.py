@@ -50,10 +50,11 @@ class Guard:
         """Why the lock was lost. None while it is held, and after it was released.
 
         `expired`: no renewal succeeded in time. `not_holder`: the cluster says so, because the lock was broken or
-        released by someone else. `wrong_cluster`: the nodes that answer belong to another cluster.
+        released by someone else; or this is a forked child. `wrong_cluster`: the nodes that answer belong to another
+        cluster.
         """
         self._hold.valid_for()
-        return self._hold.lost_reason
+        return self._hold.lost_reason or ("not_holder" if self._hold.is_left_to_parent else None)
 
     def _keeping(self, seconds: object) -> Ending:
         if self._hold.is_scheduled:

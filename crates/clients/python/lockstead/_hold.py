@@ -78,7 +78,17 @@ class Hold:
 
     @property
     def is_given_up(self) -> bool:
-        return self._is_given_up or os.getpid() != self._pid
+        return self._is_given_up or self.is_inherited
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this is a forked child's copy."""
+        return os.getpid() != self._pid
+
+    @property
+    def is_left_to_parent(self) -> bool:
+        """Whether this is a forked child's copy of a lock that had not been given up at the fork."""
+        return self.is_inherited and not self._is_given_up
 
     @property
     def after_failure(self) -> Ending:
@@ -119,6 +129,8 @@ class Hold:
         """A second `with` block on one guard would run without the lock, and record nothing."""
         if self._is_given_up:
             raise NotHolder(f"the lock {self.name!r} has ended: take it again with `lock()` for each `with` block")
+        if self.is_inherited:
+            raise NotHolder(f"the lock {self.name!r} belongs to the parent of this forked process")
 
     def error(self) -> NotHolder:
         again = ", and the job may run again" if self.is_scheduled else ""

@@ -18,11 +18,11 @@ CANCEL_ROUND_TRIPS = 4
 class Leftovers:
     """All copies of one request. Its id is never used again once `cancel` was called."""
 
-    def __init__(self, cluster: Cluster, request: Json) -> None:
+    def __init__(self, cluster: Cluster, request: Json, pid: int) -> None:
         self.request = request
         self.grant: Answer | None = None
         self._cluster = cluster
-        self._pid = os.getpid()
+        self._pid = pid
 
     @property
     def is_inherited(self) -> bool:

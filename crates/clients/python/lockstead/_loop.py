@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import os
 from collections.abc import Callable
 from contextlib import suppress
 from typing import cast
 
 from ._cluster import Cluster
+from ._forks import stop_in_child
 from ._hold import Hold
 from ._renewer import Renewer
 from ._steps import NAP_MAX, Interest, Steps, T, Wait, now, ready
@@ -22,11 +24,13 @@ POLL = 0.01
 
 
 async def run(call: Steps[T]) -> T:
-    """Runs a call to its end in this task."""
+    """Runs a call to its end in this task. In a forked child it raises `Unavailable`."""
     loop = asyncio.get_running_loop()
+    pid = os.getpid()
     try:
         while True:
             wait = next(call)
+            stop_in_child(pid)  # A signal handler may fork in the middle of a step.
             woken: asyncio.Future[None] = loop.create_future()
             if wait.wakeup:
                 wait.wakeup.listener = functools.partial(_wake_from_anywhere, woken)
@@ -35,7 +39,9 @@ async def run(call: Steps[T]) -> T:
                 await woken
             finally:
                 watch.cancel()
+            stop_in_child(pid)
     except StopIteration as end:
+        stop_in_child(pid)
         return cast(T, end.value)
     finally:
         call.close()
@@ -71,6 +77,7 @@ class LoopRenewer:
         self._loop = loop
         self._watch: _Watch | None = None
         self._wait: Wait | None = None
+        self._pid = os.getpid()
 
     def renew(self, hold: Hold) -> None:
         """Renews a lock until it is lost or given up."""
@@ -88,6 +95,8 @@ class LoopRenewer:
     def _step(self) -> None:
         if self._watch:
             self._watch.cancel()
+        if os.getpid() != self._pid:  # A forked child may go on running the loop, but renews nothing for its parent.
+            return
         found = ready(self._wait.sockets) if self._wait else set()
         self._wait = Wait(now() + NAP_MAX)  # In case a signal handler raises in the step.
         try:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import _thread
 import math
+import os
 import select
 import sys
 import time
@@ -19,6 +20,7 @@ from contextlib import suppress
 from typing import NamedTuple, TypeVar, cast
 
 from . import _green
+from ._forks import stop_in_child
 
 # The longest sleep: timers stand still while the machine is suspended, and TTLs don't.
 NAP_MAX = 1.0
@@ -78,12 +80,16 @@ def now() -> float:
 
 
 def run(call: Steps[T]) -> T:
-    """Runs a call to its end in this thread or greenlet."""
+    """Runs a call to its end in this thread or greenlet. In a forked child it raises `Unavailable`."""
+    pid = os.getpid()
     try:
         while True:
             wait = next(call)
+            stop_in_child(pid)  # A signal handler may fork in the middle of a step.
             pause(wait)
+            stop_in_child(pid)
     except StopIteration as end:
+        stop_in_child(pid)
         return cast(T, end.value)
     finally:
         call.close()

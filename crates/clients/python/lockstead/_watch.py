@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from contextlib import suppress
 from typing import final
 
 from . import _loop, _steps
 from ._events import WatchEvent
 from ._follower import Follower, Following
+from ._forks import stop_in_child
 from ._steps import Steps
 
 
@@ -23,9 +25,14 @@ class _Events:
         self._following: Following[None] = follower.run()
         self._is_reading = False
         self._is_closed = False
+        # The process that has asked for the first event.
+        self._pid: int | None = None
 
     def next(self) -> Steps[WatchEvent | None]:
         """None if the watch is closed."""
+        self._pid = self._pid or os.getpid()
+        if not self._is_closed:
+            stop_in_child(self._pid)
         if self._is_reading:
             raise RuntimeError("another thread or task is already reading this watch")
         try:

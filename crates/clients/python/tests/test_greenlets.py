@@ -164,3 +164,28 @@ def test_a_forked_worker_renews_its_own_locks(run):
         print(client.get(name))
     """
     assert run(code) == "False None\nNone"
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+def test_the_calls_of_greenlets_end_in_a_forked_child_and_leave_its_files_alone(run):
+    code = """
+        def outcome(call):
+            try: return call() and "returned"
+            except lockstead.Unavailable as error: return "forked" in str(error) and "forked"
+        token = client.acquire(name, ttl=600)
+        events = client.watch(name + "/watched")
+        next(events)
+        calls = [lambda: client.acquire(name, ttl=600, wait=30), lambda: next(events)]
+        outcomes = [spawn(functools.partial(outcome, call)) for call in calls]
+        until(lambda: client.get(name)["waiters"])
+        if (pid := os.fork()) == 0:
+            pairs = [socket.socketpair() for _ in range(10)]
+            client.release(name, token)
+            client.acquire(name + "/watched")
+            print(*(result() for result in outcomes))
+            print(all(one.send(b"x") and other.recv(1) == b"x" for one, other in pairs))
+            os._exit(0)
+        ctypes.CDLL(None).waitpid(pid, None, 0)  # The hubs of eventlet in parent and child share one epoll.
+        print(*(result() for result in outcomes))
+    """
+    assert run("import socket\n" + textwrap.dedent(code)) == "forked forked\nTrue\nreturned returned"
