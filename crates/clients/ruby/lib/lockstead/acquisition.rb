@@ -87,6 +87,7 @@ module Lockstead
     # Returns nil if it was abandoned.
     def take
       return if @bell.cancelled?
+      raise Unavailable, Background::FORKED if @pid != Process.pid
 
       wait_for_release if @terms.owner
       check_keep

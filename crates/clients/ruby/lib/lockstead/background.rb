@@ -15,6 +15,10 @@ module Lockstead
     ALLOW = { Object => :immediate }.freeze
     # A trap handler can't wait on a condition variable. It looks again after so many seconds.
     TRAP_NAP = 0.01
+    # A fork ends these threads, and wakes nobody who waits for them. So a caller looks again after so many seconds.
+    # With short naps, a thousand callers would take the CPU from those that have work to do.
+    FORK_NAP = 5
+    FORKED = 'the process was forked during the call, which goes on only in the parent'
 
     class << self
       # Runs the block in a new thread and returns that thread. Returns nil, without running the block, if Ruby starts
@@ -42,7 +46,8 @@ module Lockstead
       # Returns what the block returns, or raises what it raises. If the caller is interrupted, the block goes on.
       def run(&)
         errand = Errand.new(&)
-        start { errand.call }&.join
+        started = start { errand.call unless errand.inherited? }
+        nil until started.nil? || started.join(FORK_NAP)
         errand.value
       end
 

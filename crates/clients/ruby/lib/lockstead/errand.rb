@@ -5,6 +5,7 @@ module Lockstead
   class Errand # :nodoc:
     def initialize(&block)
       @block = block
+      @pid = Process.pid
     end
 
     def call
@@ -18,11 +19,15 @@ module Lockstead
 
     def ended? = @ended
 
-    # Returns what the block has returned, or raises what it has raised. A forked child never gets either.
-    def value
-      return @result if @returned
+    # Whether this is a forked child's copy.
+    def inherited? = Process.pid != @pid
 
-      error = @error || Unavailable.new('the process was forked during the call')
+    # Returns what the block has returned, or raises what it has raised. A forked child never gets either, even if the
+    # block had ended before the fork: the result may be a lock, which only the parent holds.
+    def value
+      return @result if @returned && !inherited?
+
+      error = (@error unless inherited?) || Unavailable.new(Background::FORKED)
       error.set_backtrace([*error.backtrace, *caller])
       raise error
     end

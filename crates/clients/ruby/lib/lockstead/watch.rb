@@ -15,7 +15,7 @@ module Lockstead
     def each
       return to_enum unless block_given?
 
-      news = Queue.new
+      news = Inbox.new
       demand = Queue.new
       reader = nil
       Thread.handle_interrupt(Background::DEFER) { reader = Background.thread { read(news, demand) } }
