@@ -20,7 +20,7 @@ final class Acquisition
     /** @var array<array-key, true> the tokens that this process has released or lost during the request */
     public array $revoked = [];
 
-    private readonly int|false $process;
+    private readonly Process $process;
     private readonly Registry $registry;
     private readonly SelfWait $selfWait;
     private readonly float $start;
@@ -36,7 +36,7 @@ final class Acquisition
 
     public function __construct(public readonly Cluster $cluster, public readonly Terms $terms)
     {
-        $this->process = getmypid();
+        $this->process = new Process();
         $this->registry = Registry::current();
         $this->selfWait = new SelfWait($cluster, $terms);
         $this->start = Clock::now();
@@ -77,6 +77,8 @@ final class Acquisition
             $this->hasCaughtUp = $this->cluster->chores->catchUp($this->cluster, $this->terms->wantedNames());
             $this->completeReleases();
             $result = $take();
+            // The grant may have arrived just before a fork.
+            $this->process->stopInChild();
             $this->isSettled = true;
             return $result;
         } catch (UnavailableException $trouble) {
@@ -91,6 +93,7 @@ final class Acquisition
 
     private function completeReleases(): void
     {
+        $this->process->stopInChild();
         if ($this->terms->owner !== null) {
             $this->registry->completeReleases($this->cluster, $this->terms->claim, $this->until());
         }
@@ -107,7 +110,7 @@ final class Acquisition
         [$terms, $name, $token] = [$this->terms, $this->terms->nameIn($answer), $answer->string('token')];
         $claim = $terms->pool === [] ? $terms->claim : new Claim(null, $name, $terms->sharing);
         $grant = $this->registry->addGrant(new Grant($this->registry, $this->cluster, $claim, $token));
-        $hold = $this->hold = new Hold($this->cluster, $grant, $terms, $answer);
+        $hold = $this->hold = new Hold($this->cluster, $grant, $terms, $answer, $this->process);
         $hold->register();
         if (array_key_exists($token, $this->revoked)) {
             $hold->revoke();
@@ -169,9 +172,11 @@ final class Acquisition
     {
         [$cluster, $claim, $selfWait, $polls] = [$this->cluster, $this->terms->claim, $this->selfWait, $this->polls];
         $fields = $this->fields + ['request_id' => $this->leftovers->requestId];
+        $process = $this->process;
         // A new client learns its cluster only during the call, so each try looks for this process's own holds.
         // The closure must not hold $this: a cycle would keep the call's connections open.
-        $body = static function () use ($cluster, $claim, $selfWait, $fields, $polls): array {
+        $body = static function () use ($cluster, $claim, $selfWait, $fields, $polls, $process): array {
+            $process->stopInChild();
             $selfWait->check();
             if (Registry::current()->isNested($cluster, $claim)) {
                 // Any labels would replace those of the outer guard.
@@ -197,7 +202,7 @@ final class Acquisition
         if (!$this->isSettled) {
             $this->hold?->unregister();
         }
-        if ($this->terms->owner !== null && getmypid() === $this->process) {
+        if ($this->terms->owner !== null && !$this->process->isParent()) {
             $until = Clock::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
             $this->registry->removeAcquire($this, $until);
         }

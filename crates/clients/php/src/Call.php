@@ -21,6 +21,7 @@ final class Call
     /** @var list<Answer> the answers that came at the same time as the one that has decided */
     public array $otherAnswers = [];
 
+    private readonly Process $process;
     private readonly Transport $transport;
     private readonly Schedule $schedule;
     private readonly Troubles $troubles;
@@ -39,6 +40,7 @@ final class Call
         private readonly Request $request,
         public array $abandonedWaits = [],
     ) {
+        $this->process = new Process();
         $this->transport = $cluster->borrowTransport();
         $this->schedule = new Schedule($cluster->nodes, $request->patience);
         $this->troubles = new Troubles($cluster);
@@ -60,6 +62,7 @@ final class Call
         } finally {
             $this->close();
         }
+        $this->process->stopInChild();
         // Not reached if an exception, as from a signal handler, has left the transport in the middle of something.
         if (!$this->distrustsIdle) {
             $this->cluster->returnTransport($this->transport);

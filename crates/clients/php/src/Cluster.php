@@ -13,9 +13,6 @@ use InvalidArgumentException;
  */
 final class Cluster
 {
-    /** @var list<Transport> a parent's connections, which a forked child must neither use nor close */
-    private static array $inherited = [];
-
     public readonly Chores $chores;
     /** The id of the first cluster that has answered. */
     public ?string $id = null;
@@ -23,7 +20,7 @@ final class Cluster
     public bool $hasWarnedOfRenewals = false;
     /** When the cluster has last refused `continued`. */
     public float $refusedPollAt = -INF;
-    /** @var list<array{Transport, int|bool, float}> at most one, with its process and the time of its last use */
+    /** @var list<array{Transport, float}> at most one, with the time of its last use */
     private array $idle = [];
 
     public function __construct(
@@ -79,10 +76,8 @@ final class Cluster
      */
     public function borrowTransport(): Transport
     {
-        [$transport, $process, $usedAt] = array_pop($this->idle) ?? [null, false, 0.0];
-        if ($transport !== null && $process !== getmypid()) {
-            self::$inherited[] = $transport;
-        } elseif ($transport !== null && Clock::now() - $usedAt < Transport::IDLE_SECONDS_MAX) {
+        [$transport, $usedAt] = array_pop($this->idle) ?? [null, 0.0];
+        if ($transport !== null && !$transport->isInherited() && Clock::now() - $usedAt < Transport::IDLE_SECONDS_MAX) {
             return $transport;
         }
         return $this->newTransport();
@@ -96,15 +91,6 @@ final class Cluster
     /** Takes back a transport on which nothing runs. */
     public function returnTransport(Transport $transport): void
     {
-        $this->idle = [[$transport, getmypid(), Clock::now()]];
-    }
-
-    public function __destruct()
-    {
-        foreach ($this->idle as [$transport, $process]) {
-            if ($process !== getmypid()) {
-                self::$inherited[] = $transport;
-            }
-        }
+        $this->idle = [[$transport, Clock::now()]];
     }
 }

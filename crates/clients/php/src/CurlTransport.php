@@ -18,6 +18,7 @@ final class CurlTransport implements Transport
     /** libcurl's codes for a certificate that is not trusted, and for a CA file that is unusable. */
     private const CERTIFICATE_ERRORS = [51, 60, 77];
 
+    private readonly Process $process;
     private readonly CurlMultiHandle $multi;
     /** @var array<int, array{CurlHandle, Exchange}> by the object id of the handle */
     private array $running = [];
@@ -25,6 +26,7 @@ final class CurlTransport implements Transport
     /** @param string $ca a PEM file with the certificates to trust, or nothing for those of the system */
     public function __construct(private readonly string $ca)
     {
+        $this->process = new Process();
         $this->multi = curl_multi_init();
         curl_multi_setopt($this->multi, CURLMOPT_MAXCONNECTS, self::IDLE_CONNECTIONS_MAX);
     }
@@ -42,13 +44,14 @@ final class CurlTransport implements Transport
 
     public function start(Exchange $exchange): void
     {
+        $this->process->stopInChild();
         $handle = curl_init($exchange->node->url . $exchange->path);
         if ($handle === false) {
             $exchange->fail(new Trouble("curl can't start a request"));
             return;
         }
         // One by one, because some builds of libcurl lack some options.
-        foreach (self::options($exchange) + $this->trust() as $option => $value) {
+        foreach (self::options($exchange, $this->process) + $this->trust() as $option => $value) {
             curl_setopt($handle, $option, $value);
         }
         $this->running[spl_object_id($handle)] = [$handle, $exchange];
@@ -69,6 +72,9 @@ final class CurlTransport implements Transport
 
     public function cancel(Exchange $exchange): void
     {
+        if ($this->isInherited()) {
+            return;
+        }
         foreach ($this->running as [$handle, $its]) {
             if ($its === $exchange) {
                 $this->remove($handle, $exchange);
@@ -76,9 +82,25 @@ final class CurlTransport implements Transport
         }
     }
 
-    /** @return array<int, scalar|list<string>|Closure> */
-    private static function options(Exchange $exchange): array
+    public function isInherited(): bool
     {
+        return $this->process->isParent();
+    }
+
+    public function __destruct()
+    {
+        $this->process->keepOpenInChild($this);
+    }
+
+    /** @return array<int, scalar|list<string>|Closure> */
+    private static function options(Exchange $exchange, Process $process): array
+    {
+        // A signal handler may fork in a callback. The pause keeps the child's curl from reading on.
+        $taken = static fn (string $bytes): int => match (true) {
+            $process->isParent() => CURL_WRITEFUNC_PAUSE,
+            $exchange->isOver => 0,
+            default => strlen($bytes),
+        };
         $options = [
             CURLOPT_HTTP_VERSION => CURL_HTTP_VERSION_1_1,
             CURLOPT_HTTPHEADER => [...$exchange->requestHeaders(), 'accept:', 'expect:'],
@@ -89,13 +111,13 @@ final class CurlTransport implements Transport
             CURLOPT_PATH_AS_IS => true,
             CURLOPT_FRESH_CONNECT => $exchange->isFresh,
             CURLOPT_FORBID_REUSE => $exchange->wait > 0,
-            CURLOPT_HEADERFUNCTION => static function (CurlHandle $_, string $line) use ($exchange): int {
+            CURLOPT_HEADERFUNCTION => static function (CurlHandle $_, string $line) use ($exchange, $taken): int {
                 $exchange->addLine($line);
-                return $exchange->isOver ? 0 : strlen($line);
+                return $taken($line);
             },
-            CURLOPT_WRITEFUNCTION => static function (CurlHandle $_, string $bytes) use ($exchange): int {
+            CURLOPT_WRITEFUNCTION => static function (CurlHandle $_, string $bytes) use ($exchange, $taken): int {
                 $exchange->addBody($bytes);
-                return $exchange->isOver ? 0 : strlen($bytes);
+                return $taken($bytes);
             },
         ];
         if ($exchange->content !== null) {
@@ -134,7 +156,9 @@ final class CurlTransport implements Transport
     private function run(): bool
     {
         [$active, $hasEnded] = [0, false];
+        $this->process->stopInChild();
         curl_multi_exec($this->multi, $active);
+        $this->process->stopInChild();
         while (true) {
             /**
              * @var array{handle: CurlHandle, result: int}|false $news

@@ -18,7 +18,6 @@ final class Hold
 {
     private const DEFAULT_TTL_MS = 30_000;
 
-    private readonly int|false $process;
     /** @var WeakReference<Fiber>|null the fiber that took the lock; null for the main program */
     private readonly ?WeakReference $fiber;
     private readonly string $name;
@@ -46,10 +45,10 @@ final class Hold
         private readonly Grant $grant,
         private readonly Terms $terms,
         Answer $answer,
+        private readonly Process $process,
     ) {
         $fiber = Fiber::getCurrent();
         $this->fiber = $fiber === null ? null : WeakReference::create($fiber);
-        $this->process = getmypid();
         $this->name = $terms->nameIn($answer);
         $this->token = $grant->token;
         $this->granted = Clock::now();
@@ -183,13 +182,13 @@ final class Hold
     /** A forked child has the object, but not the lock. */
     private function isOurs(): bool
     {
-        return !$this->isReleased && getmypid() === $this->process;
+        return !$this->isReleased && !$this->process->isParent();
     }
 
     /** Repeats a finish() that a signal handler or a fatal error has interrupted. */
     private function repeatFinish(): void
     {
-        if ($this->unfinished === null || getmypid() !== $this->process) {
+        if ($this->unfinished === null || $this->process->isParent()) {
             return;
         }
         try {
@@ -249,7 +248,7 @@ final class Hold
      */
     private function releaseLost(float|Result $ending, float $trySeconds): void
     {
-        if ($this->isLossSettled || $this->lostReason() !== 'expired' || getmypid() !== $this->process) {
+        if ($this->isLossSettled || $this->lostReason() !== 'expired' || $this->process->isParent()) {
             return;
         }
         $this->isLossSettled = true;
@@ -264,7 +263,7 @@ final class Hold
     private function releaseLater(?Result $result, float $trySeconds): void
     {
         // Another program with this owner may have the token by then.
-        if ($this->terms->owner === null) {
+        if ($this->terms->owner === null && !$this->process->isParent()) {
             $release = new Chore(Request::RELEASE, $this->releaseBody($result), $this->grant->claim->names);
             $this->cluster->chores->attempt($this->cluster, $release, Clock::now() + $trySeconds);
         }
@@ -308,7 +307,7 @@ final class Hold
 
     private function lose(?LocksteadException $trouble): void
     {
-        if ($this->lostReason !== null) {
+        if ($this->lostReason !== null || $this->process->isParent()) {
             return;
         }
         $this->lostReason = match ($trouble?->errorCode) {

@@ -19,7 +19,7 @@ final class Leftovers
     private const SEARCH_TTL_MS = 1000;
 
     public readonly string $requestId;
-    private readonly int|false $process;
+    private readonly Process $process;
     /** The newest call with this id. */
     private ?Call $call = null;
     /** Whether an earlier call has a copy without a definite answer. */
@@ -32,7 +32,7 @@ final class Leftovers
     public function __construct(private readonly Cluster $cluster, private readonly Terms $terms)
     {
         $this->requestId = bin2hex(random_bytes(16));
-        $this->process = getmypid();
+        $this->process = new Process();
     }
 
     /**
@@ -75,7 +75,7 @@ final class Leftovers
      */
     public function clear(?array $search = null, float $seconds = INF): void
     {
-        if (getmypid() !== $this->process) {
+        if ($this->process->isParent()) {
             return;
         }
         $this->call?->close();
@@ -95,7 +95,7 @@ final class Leftovers
         $body = array_intersect_key($this->terms->fields(), ['name' => 0, 'names' => 0, 'any_of' => 0]);
         $body += ['request_id' => $this->requestId] + ($exceptFence === null ? [] : ['except_fence' => $exceptFence]);
         $cancel = new Chore(Request::CANCEL, $body, $this->terms->wantedNames());
-        $answer = $this->cluster->chores->attempt($this->cluster, $cancel, $until);
+        $answer = $this->attempt($cancel, $until);
         if ($answer !== null && $answer->code === null) {
             return false;
         }
@@ -133,6 +133,12 @@ final class Leftovers
         $name = $this->terms->nameIn($grant);
         $body = ['name' => $name, 'token' => $grant->string('token')];
         $release = new Chore(Request::RELEASE, $body, $this->terms->sharing->names($name));
-        $this->cluster->chores->attempt($this->cluster, $release, $until);
+        $this->attempt($release, $until);
+    }
+
+    /** A forked child leaves the chore to its parent. */
+    private function attempt(Chore $chore, float $until): ?Answer
+    {
+        return $this->process->isParent() ? null : $this->cluster->chores->attempt($this->cluster, $chore, $until);
     }
 }

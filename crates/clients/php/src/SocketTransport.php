@@ -11,6 +11,7 @@ namespace Lockstead;
  */
 final class SocketTransport implements Transport
 {
+    private readonly Process $process;
     /** @var array<int, array{Connection, Exchange}> by the object id of the exchange */
     private array $running = [];
     /** @var array<int, Connection> the one that was used last comes first */
@@ -19,16 +20,19 @@ final class SocketTransport implements Transport
     /** @param string $ca a PEM file with the certificates to trust, or nothing for those of the system */
     public function __construct(private readonly string $ca)
     {
+        $this->process = new Process();
     }
 
     public function start(Exchange $exchange): void
     {
+        $this->process->stopInChild();
         $kept = $exchange->isFresh ? null : $this->takeIdle($exchange->node);
         $this->send($exchange, $kept ?? new Connection($exchange->node, $this->ca));
     }
 
     public function advance(float $seconds): void
     {
+        $this->process->stopInChild();
         [$read, $write] = [[], []];
         foreach ($this->running as [$connection]) {
             $seconds = min($seconds, $connection->dueAt() - Clock::now());
@@ -53,14 +57,28 @@ final class SocketTransport implements Transport
         }
         $writable = $write + $except;
         foreach ($this->running as [$connection, $exchange]) {
+            $this->process->stopInChild();
             $this->step($connection, $exchange, $writable);
         }
     }
 
     public function cancel(Exchange $exchange): void
     {
+        if ($this->isInherited()) {
+            return;
+        }
         ($this->running[spl_object_id($exchange)][0] ?? null)?->close();
         unset($this->running[spl_object_id($exchange)]);
+    }
+
+    public function isInherited(): bool
+    {
+        return $this->process->isParent();
+    }
+
+    public function __destruct()
+    {
+        $this->process->keepOpenInChild($this);
     }
 
     private function takeIdle(Address $node): ?Connection

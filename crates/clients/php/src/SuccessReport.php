@@ -22,6 +22,7 @@ final class SuccessReport
     /** @throws NotHolderException if the success is not recorded, or if that stays unknown */
     public function deliver(Request $release): void
     {
+        $process = new Process();
         $trouble = null;
         try {
             // Call turns `not_holder` after a repeat into an answer without fields.
@@ -31,6 +32,7 @@ final class SuccessReport
         } catch (LocksteadException $caught) {
             $trouble = $caught;
         }
+        $process->stopInChild();
         if (!$this->isRecorded()) {
             $cause = $trouble?->getMessage() ?? 'the lock was gone when the release was repeated';
             $code = $trouble?->errorCode ?? 'not_holder';

@@ -7,6 +7,8 @@ namespace Lockstead;
 /**
  * HTTP/1.1 exchanges that run side by side, on connections that are kept open. No redirects, and no proxies.
  *
+ * In a forked child, start() and advance() throw an UnavailableException, and nothing closes the connections.
+ *
  * @internal
  */
 interface Transport
@@ -22,4 +24,7 @@ interface Transport
 
     /** Closes the connection of an exchange that is not over. This withdraws a request that waits. */
     public function cancel(Exchange $exchange): void;
+
+    /** Whether this is a forked child's copy. */
+    public function isInherited(): bool;
 }

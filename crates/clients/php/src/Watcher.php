@@ -65,12 +65,23 @@ final class Watcher
      */
     public function events(): Generator
     {
+        $process = new Process();
+        foreach ($this->followAll($process) as $event) {
+            $process->stopInChild();
+            yield $event;
+        }
+    }
+
+    /** @return Generator<int, Event> */
+    private function followAll(Process $process): Generator
+    {
         $until = Clock::now() + $this->cluster->timeout;
         $nodes = array_filter($this->cluster->nodes->inOrder(), $this->cluster->nodes->isGiven(...));
         // So that watchers spread over the nodes.
         shuffle($nodes);
         while (true) {
             foreach ($nodes as $node) {
+                $process->stopInChild();
                 // Until a stream has opened, one silent node must not use up the whole timeout.
                 $share = $this->hasOpened ? INF : min($this->cluster->timeout / count($nodes), $until - Clock::now());
                 $stream = $this->follow($node, max(1.0, min($share, self::SILENCE_SECONDS_MAX)));

@@ -136,6 +136,78 @@ final class InterruptionTest extends TestCase
         self::assertMatchesRegularExpression('/^(?!.*mixed up).*released by the parent$/s', $program->said());
     }
 
+    /** @dataProvider transports */
+    public function testACallEndsInAChildThatASignalHandlerForks(array $php): void
+    {
+        $handler = 'if (pcntl_fork() > 0) { pcntl_wait($status); }';
+        $calls = [
+            'acquire' => ['', '$client->acquire($name, wait: 60);'],
+            'renew' => ['$token = $client->acquire($name);', '$client->renew($name, $token);'],
+            'release' => ['$lock = $client->lock($name);', '$lock->release();'],
+        ];
+        foreach ($calls as $call => [$before, $code]) {
+            $proxy = new Proxy();
+            $count = 0;
+            $code = self::onSignal($handler) . $before . self::saysOutcome($code);
+            $program = new Program($php, "{$this->name}/$call", $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+            $signalFirst = static function (string $request, string $answer) use ($call, $program, &$count): string {
+                if (str_starts_with($request, "POST /v1/locks/$call") && ++$count === 1) {
+                    $program->signal(SIGTERM);
+                }
+                return $answer;
+            };
+            self::assertSame('forked, then a call; returned, then a call; ', $proxy->serve($program, $signalFirst));
+        }
+    }
+
+    /** @dataProvider transports */
+    public function testAnAcquireInASuspendedFiberEndsInAForkedChild(array $php): void
+    {
+        // The first acquire is answered with garbage, which the logger hears of in the middle of the call.
+        $proxy = new Proxy();
+        $code = '
+            $logger = new class {
+                public function debug(string $message): void { Fiber::getCurrent() && Fiber::suspend(); }
+                public function warning(string $message): void {}
+            };
+            $client = new Lockstead\Client(timeout: 30, logger: $logger);
+            $fiber = new Fiber(fn () => $client->lock($name));
+            $fiber->start();
+            if (pcntl_fork() > 0) { pcntl_wait($status); }
+        ' . self::saysOutcome('while (!$fiber->isTerminated()) { $fiber->resume(); }');
+        $program = new Program($php, $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+        $count = 0;
+        $said = $proxy->serve($program, static function (string $request, string $answer) use (&$count): string {
+            return str_starts_with($request, 'POST /v1/locks/acquire') && ++$count === 1 ? 'garbage' : $answer;
+        });
+        self::assertSame('forked, then a call; returned, then a call; ', $said);
+    }
+
+    /** @dataProvider transports */
+    public function testAWatchEndsInAForkedChild(array $php): void
+    {
+        $code = '
+            $events = $client->watch($name);
+            $events->current();
+            $client->acquire($name);
+            if (pcntl_fork() > 0) { pcntl_wait($status); }
+        ' . self::saysOutcome('$events->next(); echo $events->current()->type, " ";');
+        $said = (new Program($php, $this->name, $code))->said();
+        self::assertSame('forked, then a call; held returned, then a call; ', $said);
+    }
+
+    /** Code that prints how a call has ended, and then makes a new one. */
+    private static function saysOutcome(string $call): string
+    {
+        return "try { $call echo 'returned'; } " . '
+            catch (Lockstead\UnavailableException $error) {
+                echo str_contains($error->getMessage(), "forked") ? "forked" : $error;
+            }
+            $client->get($name);
+            echo ", then a call; ";
+        ';
+    }
+
     private static function onSignal(string $handler): string
     {
         return "pcntl_async_signals(true); pcntl_signal(SIGTERM, function () { $handler });";

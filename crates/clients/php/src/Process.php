@@ -1,0 +1,52 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * The process in which something began.
+ *
+ * A call lives on in a child if a signal handler forks, or if the call's fiber or generator was suspended at the fork.
+ * If it went on there, it would read the parent's responses, and get its locks too.
+ *
+ * @internal
+ */
+final class Process
+{
+    /**
+     * @var list<Transport>
+     * @mago-expect analysis:write-only-property It only keeps them from being freed.
+     */
+    private static array $inherited = [];
+
+    private readonly int|false $id;
+
+    public function __construct()
+    {
+        $this->id = getmypid();
+    }
+
+    /** Whether the code that runs now is in a forked child of this process. */
+    public function isParent(): bool
+    {
+        return getmypid() !== $this->id;
+    }
+
+    /** @throws UnavailableException */
+    public function stopInChild(): void
+    {
+        if ($this->isParent()) {
+            $message = 'The process was forked during the call, which goes on only in the parent';
+            throw new UnavailableException($message, maybeDone: true);
+        }
+    }
+
+    /** For a transport's destructor. A child that closed a connection would end its parent's TLS session. */
+    public function keepOpenInChild(Transport $transport): void
+    {
+        if ($this->isParent()) {
+            self::$inherited[] = $transport;
+        }
+    }
+}
