@@ -157,3 +157,17 @@ fn callers_that_share_a_client_exclude_each_other_while_leaders_die_and_hang() {
     crowd.stop_and_check();
     assert!(cluster.apis().into_iter().any(batches_answered));
 }
+
+#[test]
+fn an_owner_that_releases_and_acquires_in_one_batch_holds_the_lock() {
+    let cluster = Cluster::start(3);
+    let (leader, [follower, _]) = cluster.leader_and_others();
+    for (api, name) in [(cluster.api(leader), "a"), (cluster.api(follower), "b")] {
+        let first = api.acquire(&json!({"name": name, "owner": "one"})).unwrap().must_be_ok();
+        let release = json!({"release": {"name": name, "token": first.string("token")}});
+        let answers = batch(api, &[release, json!({"acquire": {"name": name, "owner": "one"}})]);
+        assert_eq!(statuses(&answers), [200, 200]);
+        assert!(answers[1]["body"]["fence"].as_u64() > Some(first.number("fence")), "{answers:?}");
+        api.acquire(&json!({"name": name, "owner": "other"})).unwrap().must_be(409, "held");
+    }
+}

@@ -167,7 +167,7 @@ impl RoundBuilder<'_> {
     }
 
     /// The hold that an earlier try of this request made, on whichever of its locks.
-    fn repeated_hold(&self, acquire: &Acquire) -> Option<Hold> {
+    pub(super) fn repeated_hold(&self, acquire: &Acquire) -> Option<Hold> {
         let lookup = Lookup::RequestId(acquire.request_id.clone()?);
         acquire.terms().locks().find_map(|lock| self.view.of(lock).find(&lookup).next()).cloned()
     }

@@ -24,7 +24,7 @@
 //! | `notes.rs` | pauses and sequence numbers |
 //! | `claims.rs` | the claimed fences |
 //! | `count.rs` | the figures for the metrics and for `top` |
-//! | `pending.rs` | the pending requests, and their order |
+//! | `pending.rs`, `ends.rs` | the pending requests and their order, in which none passes the end of its hold |
 //! | `queue.rs` | the waiters and their indexes |
 //! | `view.rs`, `overlay.rs` | the table together with the entries in flight and the round's own records |
 //! | `jobs.rs`, `swap.rs`, `restate.rs` | scheduled jobs, the locks of Redis clients, and restating old records |
@@ -51,6 +51,7 @@ mod cancel;
 mod claims;
 mod count;
 mod decide;
+mod ends;
 mod jobs;
 mod notes;
 mod overlay;

@@ -2,7 +2,8 @@
 //!
 //! A late acquire only waits, but a late renewal loses a lock. So the requests of holders go *first*: renewals, releases,
 //! cancels and give-backs, the acquires of owners, and swaps that only retime. So do the nodes' probes. All others follow in
-//! the order of [`QueuePosition`]. Any order would be linearizable, because no pending request has been answered.
+//! the order of [`QueuePosition`]. Any order would be linearizable, because no pending request has been answered. But a
+//! client that has sent a release and then an acquire counts on that order, so invariant 4 keeps it.
 //!
 //! Invariants:
 //! 1. Going first never changes which acquire gets a lock. An owner's acquire that turns out not to be a renewal is put
@@ -10,6 +11,8 @@
 //!    have joined the queues.
 //! 2. Holders can't starve the others: while both are pending, the others get a quarter of the turns.
 //! 3. Copies of one swap are decided in the order of their arrival. The node that settles a lost response relies on it.
+//! 4. No request confirms a hold while an earlier one that would end it is pending (`ends.rs`). That end is decided at
+//!    once instead, even against invariant 1. To make the later request wait could make a renewal late.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +20,7 @@ use hashbrown::HashMap;
 
 use super::Undo;
 use super::decide::RoundBuilder;
+use super::ends::PendingEnds;
 use super::queue::QueuePosition;
 use super::view::is_expired;
 use crate::name::{LockKey, PROBE_NAME};
@@ -43,6 +47,7 @@ pub(super) struct Pending {
     requests: BTreeMap<Rank, Box<Request>>,
     /// The positions of the requests that don't go first. The other ranks follow from a request's number.
     positions: HashMap<RequestNumber, QueuePosition>,
+    ends: PendingEnds,
     /// How far the cycle of turns has come. It starts again whenever the holders or the others have no request.
     pub(super) turn: u32,
 }
@@ -73,15 +78,29 @@ impl Pending {
         if let Rank::Other(position) = rank {
             is_new = self.positions.insert(request.number, position).is_none();
         }
+        self.ends.insert(&request);
         is_new &= self.requests.insert(rank, request).is_none();
         assert!(is_new, "invariant 1 of the arbiter: a request number was used twice");
     }
 
     pub(super) fn remove(&mut self, number: RequestNumber) -> Option<Box<Request>> {
-        match self.positions.remove(&number) {
-            Some(position) => self.requests.remove(&Rank::Other(position)),
-            None => self.requests.remove(&Rank::Holder(number)).or_else(|| self.requests.remove(&Rank::Owner(number))),
-        }
+        self.take(number).map(|(_, request)| request)
+    }
+
+    fn take(&mut self, number: RequestNumber) -> Option<(Rank, Box<Request>)> {
+        let requests = &mut self.requests;
+        let (rank, request) = match self.positions.remove(&number) {
+            Some(position) => requests.remove_entry(&Rank::Other(position)),
+            None => {
+                requests.remove_entry(&Rank::Holder(number)).or_else(|| requests.remove_entry(&Rank::Owner(number)))
+            }
+        }?;
+        self.ends.remove(&request);
+        Some((rank, request))
+    }
+
+    pub(super) fn ends(&self) -> &PendingEnds {
+        &self.ends
     }
 
     pub(super) fn len(&self) -> usize {
@@ -113,6 +132,7 @@ impl Pending {
         if matches!(rank, Rank::Other(_)) {
             self.positions.remove(&request.number);
         }
+        self.ends.remove(&request);
         Some((rank, request))
     }
 }
@@ -122,10 +142,23 @@ impl RoundBuilder<'_> {
     pub(super) fn pop_pending(&mut self) -> Option<(Rank, Box<Request>)> {
         loop {
             let (rank, request) = self.arbiter.pending.pop()?;
+            if self.earlier_end(&request).is_some() {
+                return self.first_end_before(rank, request);
+            }
             let Some(later) = self.put_off_to(rank, &request) else { return Some((rank, request)) };
             self.push_undo(Undo::PutOff(rank, request.number));
             self.arbiter.pending.insert(Rank::Other(later), request);
         }
+    }
+
+    /// Puts a request back, and takes the earlier end of its hold instead (invariant 4). That end may itself confirm a hold
+    /// that has an earlier end, as a swap of several locks can.
+    fn first_end_before(&mut self, mut rank: Rank, mut request: Box<Request>) -> Option<(Rank, Box<Request>)> {
+        while let Some(end) = self.earlier_end(&request) {
+            self.arbiter.pending.insert(rank, request);
+            (rank, request) = self.arbiter.pending.take(end)?;
+        }
+        Some((rank, request))
     }
 
     /// The position at which a request must be decided if it may not go first (invariant 1).

@@ -19,10 +19,7 @@ const STATING_RENEWALS_MAX: usize = 4;
 
 impl RoundBuilder<'_> {
     pub(super) fn renew(&mut self, request: &Request, renew: &Renew, key: Option<&KeyName>) {
-        let found = match &renew.proof {
-            Proof::Token(token) => self.hold_with_token(&renew.lock, *token),
-            Proof::Owner(owner) => self.hold_of_owner(&renew.lock, owner, key).cloned(),
-        };
+        let found = self.hold_to_renew(renew, key);
         let Some(hold) = self.authorized_hold(request, Verb::Acquire, found) else { return };
         let done = renew.done && hold.mode == Mode::Exclusive;
         let asked = Hold { ttl: renew.ttl.unwrap_or(hold.ttl), done: hold.done || done, ..hold.clone() };
@@ -31,6 +28,13 @@ impl RoundBuilder<'_> {
         });
         if hold.done || done {
             hold.terms().locks().for_each(|lock| self.refuse_as_done(lock));
+        }
+    }
+
+    pub(super) fn hold_to_renew(&self, renew: &Renew, key: Option<&KeyName>) -> Option<Hold> {
+        match &renew.proof {
+            Proof::Token(token) => self.hold_with_token(&renew.lock, *token),
+            Proof::Owner(owner) => self.hold_of_owner(&renew.lock, owner, key).cloned(),
         }
     }
 

@@ -3,6 +3,7 @@
 mod model;
 mod model_alarms;
 mod model_draw;
+mod model_ends;
 mod model_jobs;
 mod model_locks;
 mod model_notes;

@@ -3,7 +3,7 @@
 //!
 //! The arbiter has to give the same answers, holds and job records through full batches, refused batches, batches in
 //! flight, restating, failovers and snapshots. `model_draw.rs` draws the histories. The model is in `model_locks.rs`,
-//! `model_swap.rs`, `model_jobs.rs` and `model_notes.rs`.
+//! `model_ends.rs`, `model_swap.rs`, `model_jobs.rs` and `model_notes.rs`.
 
 use proptest::prelude::*;
 use proptest::sample::Index;

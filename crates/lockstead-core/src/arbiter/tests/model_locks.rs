@@ -74,6 +74,8 @@ pub(super) struct Model {
     pub(super) numbers: Vec<(LockKey, u64, Fence)>,
     pub(super) fences: Fences,
     pub(super) cancelled: Vec<RequestId>,
+    /// The requests of this round that are left. Each has the fence that its script line names, which stands for the token too.
+    pub(super) undecided: BTreeMap<u64, (Op, Fence)>,
     /// The arrival of each request.
     arrived: BTreeMap<u64, u64>,
     /// The answers since the last comparison.
@@ -97,7 +99,7 @@ fn is_named(asked: &Acquire, cancel: &Cancel) -> bool {
     asked.request_id.as_ref() == Some(&cancel.request_id) && cancel.terms().locks().any(|lock| takes(asked, lock))
 }
 
-fn has_same_owner(one: &Acquire, other: &Acquire) -> bool {
+pub(super) fn has_same_owner(one: &Acquire, other: &Acquire) -> bool {
     one.owner.is_some() && one.owner == other.owner
 }
 
@@ -176,15 +178,20 @@ impl Model {
             }
             _ => 2,
         };
+        self.undecided = requests.iter().map(|((_, number), request)| (*number, request.clone())).collect();
         let (mut first, rest): (Vec<_>, Vec<_>) = requests.into_iter().partition(|(_, (op, _))| class(op) < 2);
         let mut rest = BTreeMap::from_iter(rest);
         first.sort_by_key(|((_, number), (op, _))| (class(op), *number));
         for (usual @ (_, number), (op, fence)) in first {
+            self.decide_earlier_ends(number);
+            if !self.undecided.contains_key(&number) {
+                continue;
+            }
             let mut live = self.holds.iter().filter(|hold| !hold.is_cooldown);
             let behind_waiters = |ended: Vec<&Acquire>| {
                 let waiters = self.queue.iter().filter(|it| ended.iter().any(|ended| overlap(&it.asked, ended)));
                 let later = usual.min((waiters.map(|it| it.position).max()?.0 + 1, number));
-                rest.keys().any(|other| *other < later).then_some(later)
+                rest.keys().any(|other| *other < later && self.undecided.contains_key(&other.1)).then_some(later)
             };
             let later = match &op {
                 Op::Acquire(asked) => {
@@ -205,16 +212,19 @@ impl Model {
             };
             match later {
                 Some(later) => drop(rest.insert(later, (op, fence))),
-                None => self.decide(number, &op, fence),
+                None => self.decide(number),
             }
         }
-        for ((_, number), (op, fence)) in rest {
-            self.decide(number, &op, fence);
+        for (_, number) in rest.into_keys() {
+            self.decide_earlier_ends(number);
+            self.decide(number);
         }
     }
 
-    /// Decides a request. `fence` is the one that its script line names, which stands for the token too.
-    fn decide(&mut self, number: u64, op: &Op, fence: Fence) {
+    /// Decides a request, unless that has happened already.
+    pub(super) fn decide(&mut self, number: u64) {
+        let Some((op, fence)) = self.undecided.remove(&number) else { return };
+        let op = &op;
         self.arrived.insert(number, self.now);
         let said = match op {
             Op::Acquire(asked) if self.is_cancelled(asked) => Some(Said::Exactly(Outcome::Cancelled)),
@@ -374,7 +384,7 @@ impl Model {
         }
     }
 
-    fn is_cancelled(&self, asked: &Acquire) -> bool {
+    pub(super) fn is_cancelled(&self, asked: &Acquire) -> bool {
         asked.request_id.as_ref().is_some_and(|id| self.cancelled.contains(id))
     }
 
