@@ -339,3 +339,19 @@ fn a_flood_of_connections_does_not_close_the_one_that_renews() {
     }
     holder.check("PEXPIRE a 800000 => :1");
 }
+
+#[test]
+fn the_holder_of_a_paused_lock_renews_it_with_a_new_value() {
+    let mut cluster = Setup::of(1).with_args(&LISTEN).start();
+    let mut redis = Redis::at(&mut cluster, 1);
+    redis.check("SET job at-1 NX PX 600000 => +OK");
+    let pause = json!({"name": "job", "reason": "let this run finish"});
+    cluster.api(1).post("/v1/admin/locks/pause", &pause).unwrap().must_be_ok();
+    redis.check(
+        "SET job at-2 XX PX 600000 => +OK
+         SETEX job 600 at-3 => +OK
+         GET job => at-3
+         DEL job => :1
+         SET job at-4 NX PX 600000 => $-1",
+    );
+}

@@ -8,7 +8,7 @@ use crate::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
 use crate::redisson::locks_of_latch;
 use crate::request::{Limited, Outcome, Request};
 use crate::swap::{Change, Found, Standing, Step, Swap};
-use crate::terms::{Extent, Terms, Via};
+use crate::terms::{Extent, Via};
 use crate::units::{FENCE_MAX, Fence, Token, Ttl};
 
 /// Up to this many latches, that of a nested unlock needs no room. It frees none either, so a bound is needed.
@@ -87,7 +87,10 @@ impl RoundBuilder<'_> {
         }
     }
 
-    /// The holds that are changed must be the caller's, and the new ones must be within the limits, and on no paused lock.
+    /// The holds that are changed must be the caller's, and the new ones must be within the limits.
+    ///
+    /// A pause needs no check, because a paused lock without a hold is found taken. A new value for a key that is held goes
+    /// through, although it makes a new hold: `ShedLock` renews that way, and nothing tells a holder from other Redis clients.
     fn check_changes(&self, swap: &Swap, key: Option<&KeyName>) -> Result<(), Outcome> {
         let (mut fences, mut places, mut bytes, mut latches) = (0, 0, 0, 0);
         for step in &swap.steps {
@@ -96,7 +99,6 @@ impl RoundBuilder<'_> {
                 return Err(Outcome::OtherKey);
             }
             if let Some(Change::Take(ttl, labels)) = &step.change {
-                self.pause_refusal(Terms::exclusive(&step.lock)).map_or(Ok(()), Err)?;
                 fences += 1;
                 places += u64::from(before.is_none());
                 let hold = self.redis_hold(swap, &step.lock, (*ttl, labels), key);

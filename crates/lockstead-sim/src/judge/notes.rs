@@ -142,7 +142,7 @@ impl Judge {
     /// Whether an outcome about notes had its reason at some moment since an entry.
     pub(super) fn were_notes_so(&self, op: &Op, since: u64, outcome: &Outcome) -> bool {
         match (op, outcome) {
-            (Op::Acquire(_) | Op::Swap(_), Outcome::Paused(lock, _)) => {
+            (Op::Acquire(_), Outcome::Paused(lock, _)) => {
                 count(Rare::LockPaused);
                 let is_needed = |asked| asked == lock || self.were_asked_together(asked, lock);
                 op.locks().any(is_needed) && self.notes.was_paused(lock, since)

@@ -46,11 +46,6 @@ impl Model {
         if swap.steps.iter().any(|step| step.expected != self.standing(&step.lock)) {
             return Said::Seen(swap.steps.iter().map(|step| self.descriptions(&step.lock)).collect());
         }
-        let takes_paused =
-            |step: &&Step| matches!(step.change, Some(Change::Take(..))) && self.pauses.contains_key(&step.lock);
-        if let Some(step) = swap.steps.iter().find(takes_paused) {
-            return Said::Paused(step.lock.clone());
-        }
         for step in &swap.steps {
             self.swap_one(step, &swap.request_id);
         }

@@ -266,14 +266,14 @@ fn a_redis_client_keeps_a_paused_lock_but_cannot_take_it() {
          2 note K pause
          3 swap b K,#1a,retime=900
          4 swap c K,#1b,take=900
-         5 swap d K,#1b,end
+         5 swap d K,#2c,end
          6 swap e K,free,take=500
          go
-         > log K#1 until 500, note K paused, K#1 until 900, by a swap, K#1 Released
+         > log K#1 until 500, note K paused, K#1 until 900, K#1 Released, K#2 until 900, by a swap, K#2 Released
          > 1 Swapped *
          > 2 got [#1 - left=500] waiting [] paused *
          > 3 Swapped *
-         > 4 K is paused
+         > 4 Swapped *
          > 5 Swapped *
          > 6 seen taken left=1000",
     );
