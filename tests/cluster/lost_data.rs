@@ -82,7 +82,7 @@ fn a_volume_that_is_mounted_late_is_left_as_it_is() {
 
 #[test]
 fn a_node_notices_each_file_that_its_next_start_would_need() {
-    for part in ["journal/2.seg", "log/conf", ".snap"] {
+    for part in ["journal/2.seg", "log/conf"] {
         let mut cluster = Cluster::start(1);
         take(&cluster.api(1), "L", secs(60));
         cluster.api(1).snapshot().unwrap().must_be_ok();
@@ -90,6 +90,57 @@ fn a_node_notices_each_file_that_its_next_start_would_need() {
         fs::remove_file(files.filter(|path| path.to_string_lossy().ends_with(part)).max().unwrap()).unwrap();
         must_say_that_its_data_is_lost(cluster.api(1), part);
     }
+}
+
+/// Writes a snapshot that the next start needs, and returns its file.
+fn take_snapshot(cluster: &mut Cluster) -> PathBuf {
+    let api = cluster.api(1);
+    let passing = take(&api, "passing", secs(60));
+    api.release("passing", &passing.token).unwrap().must_be_ok();
+    api.snapshot().unwrap().must_be_ok();
+    let files = fs::read_dir(cluster.node(1).dir.join("node/snapshots")).unwrap().map(|item| item.unwrap().path());
+    files.filter(|path| path.extension().is_some_and(|it| it == "snap")).max().unwrap()
+}
+
+#[test]
+fn a_node_writes_a_deleted_snapshot_again_and_keeps_its_locks() {
+    let mut cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let snapshot = take_snapshot(&mut cluster);
+    let held = take(&api, "L", secs(600));
+    let folder = snapshot.parent().unwrap();
+    let warnings = |cluster: &mut Cluster| cluster.node(1).output().matches("has written it again").count();
+
+    fs::remove_file(&snapshot).unwrap();
+    eventually("the node says so", secs(20), || (warnings(&mut cluster) == 1).then_some(()));
+    fs::rename(folder, folder.with_extension("moved")).unwrap();
+    eventually("it says so for the whole folder too", secs(20), || (warnings(&mut cluster) == 2).then_some(()));
+    cluster.node(1).kill();
+    cluster.node(1).start();
+    insist(&[api], secs(20), |api| api.renew("L", &held.token, 600_000)).must_be_ok();
+
+    // A node that is stopped right after the deletion has not noticed it yet.
+    fs::remove_file(&snapshot).unwrap();
+    cluster.node(1).signal(Signal::TERM);
+    assert!(cluster.node(1).wait_for_exit(secs(20)).success());
+    cluster.node(1).start();
+    insist(&[api], secs(20), |api| api.renew("L", &held.token, 600_000)).must_be_ok();
+}
+
+#[test]
+fn a_node_writes_no_snapshot_among_those_of_another_cluster() {
+    let mut cluster = Cluster::start(1);
+    let snapshot = take_snapshot(&mut cluster);
+    let mut other = Cluster::start(1);
+    take_snapshot(&mut other);
+    let foreign = take_snapshot(&mut other);
+    let folder = snapshot.parent().unwrap();
+    let intruder = folder.join(foreign.file_name().unwrap());
+    assert_ne!(intruder, snapshot);
+    fs::copy(&foreign, intruder).unwrap();
+    fs::remove_file(&snapshot).unwrap();
+    must_say_that_its_data_is_lost(cluster.api(1), ".snap");
+    assert!(!snapshot.exists());
 }
 
 #[test]

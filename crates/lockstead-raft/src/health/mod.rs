@@ -9,6 +9,7 @@ mod readiness;
 mod self_check;
 mod status;
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,21 +47,24 @@ impl Health {
 
     /// Stops the node when its data is lost. An idle node would find that out only at its next write.
     pub(crate) async fn watch_data(self: Arc<Self>) {
-        let Node { host, identity, machine, .. } = &*self.node;
+        let Node { host, identity, .. } = &*self.node;
         host.anchor.pin_name(&identity.file());
-        host.anchor.pin_name(&identity.snapshot_dir());
+        // The node can make a deleted directory again, but not the target of a link.
+        if identity.snapshot_dir().is_symlink() {
+            host.anchor.pin_name(&identity.snapshot_dir());
+        }
         loop {
-            let (anchor, machine) = (host.anchor.clone(), machine.clone());
-            let check = move || {
-                anchor.check()?;
-                machine.missing_snapshot().inspect(|path| anchor.miss(path));
-                anchor.check()
-            };
-            if let Ok(Err(loss)) = host.unblock(check).await {
+            if let Some(loss) = self.find_loss().await {
                 return self.node.stop(StopReason::Storage(loss.to_string()));
             }
             sleep(LOOK_AT_DATA_EVERY).await;
         }
+    }
+
+    /// Looks at the data directory once, and replaces a deleted snapshot.
+    pub(crate) async fn find_loss(&self) -> Option<io::Error> {
+        let machine = self.node.machine.clone();
+        self.node.host.unblock(move || machine.check_data()).await.ok()?.err()
     }
 
     /// Logs and counts changes of the leader, and stops the node when openraft has stopped by itself.

@@ -22,6 +22,7 @@ pub(crate) trait Files: Debug + Send + Sync {
     /// Takes a directory for a node, or fails with [`OpenError::InUse`].
     fn lock(&self, dir: &Path, node_id: NodeId) -> Result<DirLock, OpenError>;
 
+    /// Makes a directory within the data directory durably, unless it exists.
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
 
     fn is_dir(&self, path: &Path) -> bool;

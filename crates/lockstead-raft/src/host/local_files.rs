@@ -55,7 +55,11 @@ impl Files for LocalFiles {
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         self.0.check()?;
-        std::fs::create_dir_all(dir)
+        if dir.is_dir() {
+            return Ok(());
+        }
+        std::fs::create_dir_all(dir)?;
+        sync_dir(dir.parent().expect("a directory within a data directory"))
     }
 
     fn is_dir(&self, path: &Path) -> bool {

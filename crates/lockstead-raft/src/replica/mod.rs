@@ -38,6 +38,9 @@ use crate::scripts::SharedScripts;
 use crate::snapshots::{SnapshotError, Snapshots};
 use crate::vitals::VitalsPoll;
 
+/// The longest time for which a node that stops waits for its last look at the data directory.
+const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(1);
+
 /// The part of a node that runs Raft, keeps the table, and routes requests to the leader.
 pub struct Replica {
     pub(crate) node: Arc<Node>,
@@ -423,6 +426,8 @@ impl Replica {
     /// Stops the node. It takes no more requests, and syncs its files.
     pub async fn shutdown(&self) {
         self.node.shutdown().await;
+        // A snapshot that was deleted in the last moment is written again.
+        let _loss = tokio::time::timeout(LAST_LOOK_TIME_MAX, self.health.find_loss()).await;
         self.archive.save_at_stop().await;
     }
 }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::{Stream, TryStreamExt};
@@ -104,9 +104,29 @@ impl StateMachine {
         })
     }
 
-    /// The file of the newest snapshot, if it is gone. Blocks.
-    pub(crate) fn missing_snapshot(&self) -> Option<PathBuf> {
-        self.files.missing()
+    /// Checks that the data directory is still this node's, and has all that the next start needs. If only the newest
+    /// snapshot is gone, it is written again from memory. Blocks.
+    ///
+    /// # Errors
+    /// The data is lost.
+    pub(crate) fn check_data(&self) -> io::Result<()> {
+        let anchor = &self.host.anchor;
+        anchor.check()?;
+        let Some(path) = self.files.missing() else { return Ok(()) };
+        // The first snapshot is on disk a moment before it is in memory. The next check finds it.
+        let Some(snapshot) = self.lock().snapshot.clone() else { return Ok(()) };
+        match self.files.write_again(&snapshot) {
+            Ok(()) => tracing::warn!(
+                "the snapshot {} was deleted, and this node has written it again. It can't start without that file, so \
+                 keep clean-up jobs away from the data directory",
+                path.display()
+            ),
+            Err(error) => {
+                tracing::error!("the snapshot {} is gone, and can't be written again: {error}", path.display());
+                anchor.miss(&path);
+            }
+        }
+        anchor.check()
     }
 
     async fn persist(&self, meta: &SnapshotMeta, data: SnapshotData) -> io::Result<StoredSnapshot> {

@@ -174,6 +174,8 @@ impl SnapshotFiles {
     pub(super) fn persist(&self, meta: &SnapshotMeta, data: &[u8]) -> io::Result<StoredSnapshot> {
         let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = self.encode(meta, data);
+        // A clean-up may have deleted the directory along with its files.
+        self.files.create_dir_all(&self.dir)?;
         self.files.write_whole(&self.dir.join(file_name(meta)), "tmp", &bytes)?;
         *newest = newest.take().max(Some(self.dir.join(file_name(meta))));
         self.prune()?;
@@ -183,7 +185,29 @@ impl SnapshotFiles {
     /// The newest file, if it is gone. Blocks.
     pub(super) fn missing(&self) -> Option<PathBuf> {
         let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
-        newest.clone().filter(|path| self.names().is_ok_and(|paths| !paths.contains(path)))
+        newest.clone().filter(|path| match self.names() {
+            Ok(paths) => !paths.contains(path),
+            Err(error) => matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory),
+        })
+    }
+
+    /// Writes a snapshot again whose file is gone. Blocks.
+    ///
+    /// # Errors
+    /// The write has failed, or the directory has a snapshot of another cluster or a later one. Then it is not this node's
+    /// any more, and nothing in it is changed.
+    pub(super) fn write_again(&self, snapshot: &StoredSnapshot) -> io::Result<()> {
+        self.files.create_dir_all(&self.dir)?;
+        {
+            let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+            for path in self.names()? {
+                let decoded = self.files.read(&path).map(|bytes| self.decode(&path, &bytes));
+                if Some(&path) > newest.as_ref() || matches!(decoded, Ok(Err(Unusable::Foreign(_)))) {
+                    return Err(io::Error::other(format!("another node has written {}", path.display())));
+                }
+            }
+        }
+        self.persist(&snapshot.meta, &snapshot.data).map(drop)
     }
 
     fn prune(&self) -> io::Result<()> {
