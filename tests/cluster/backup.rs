@@ -1,6 +1,8 @@
 //! Backups, and clusters that go on from one or from a single survivor: no lock is held, and no fence comes twice.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -280,4 +282,43 @@ fn one_survivor_of_three_becomes_a_cluster_of_its_own_without_any_hold() {
     let next = take(&joiner.api(), "next", secs(30));
     assert!(next.fence > first.fence);
     insist(&[joiner.api()], secs(10), |api| api.renew(&first.name, &first.token, 60_000)).must_be_ok();
+}
+
+/// The backup that a plain GET gives, as with curl.
+fn fetch(api: Api) -> Vec<u8> {
+    let mut connection = TcpStream::connect(api.address).unwrap();
+    write!(connection, "GET /v1/admin/backup HTTP/1.1\r\nhost: {}\r\nconnection: close\r\n\r\n", api.address).unwrap();
+    let mut response = Vec::new();
+    connection.read_to_end(&mut response).unwrap();
+    let body_at = response.windows(4).position(|bytes| bytes == b"\r\n\r\n").unwrap() + 4;
+    response.split_off(body_at)
+}
+
+#[test]
+fn a_backup_without_a_level_has_the_lowest_that_keeps_pauses_and_sequence_numbers() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let post = |path: &str, body: Value| api.post(path, &body).unwrap().must_be_ok();
+    let level = || fetch(api)[b"LOCKSTED".len()];
+    let pause = json!({"name": "db", "reason": "freeze"});
+    assert_eq!(level(), 1);
+    post("/v1/admin/locks/pause", pause.clone());
+    assert_eq!(level(), 4);
+    post("/v1/admin/locks/resume", json!({"name": "db"}));
+    assert_eq!(level(), 1);
+    post("/v1/locks/acquire", json!({"name": "nightly", "schedule": "0 3 * * *"}));
+    assert_eq!(level(), 2);
+    post("/v1/admin/jobs/pause", json!({"name": "nightly", "reason": "freeze"}));
+    assert_eq!(level(), 3);
+    post("/v1/locks/acquire", json!({"name": "shop", "sequence": 1042}));
+    assert_eq!(level(), 4);
+    post("/v1/admin/locks/pause", pause);
+
+    let home = TempDir::new().unwrap();
+    let file = home.path().join("backup");
+    fs::write(&file, fetch(api)).unwrap();
+    let restored = Setup::of(1).with_founder_args(&["--restore", text(&file), "--holders-are-dead"]).start();
+    let acquire = |body: Value| insist(&restored.apis(), secs(15), |api| api.acquire(&body));
+    acquire(json!({"name": "shop", "sequence": 7})).must_be(409, "superseded");
+    acquire(json!({"name": "db"})).must_be(409, "held");
 }

@@ -11,7 +11,7 @@ use lockstead_api::{
     SnapshotAnswer, UnhealthyMember, UpgradeAnswer,
 };
 use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
-use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Table, Waits, WallTime};
+use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Residue, Table, Waits, WallTime};
 use lockstead_raft::{
     Feed, LeaderView, LeaderWork, NotReady, Replica, Reply, ScriptCall, SnapshotError, SubmitError, Undelivered,
     wall_time,
@@ -136,7 +136,7 @@ pub trait Admin: Clone + Send + Sync + 'static {
     /// As [`Replica::snapshot`]: a snapshot that has begun continues if the future is dropped.
     fn snapshot(&self, time_max: Duration) -> impl Future<Output = Result<SnapshotAnswer, SnapshotError>> + Send;
 
-    /// As [`Replica::back_up`], encoded at level 1.
+    /// As [`Replica::back_up`], encoded at the lowest level that keeps its job records, pauses and sequence numbers.
     ///
     /// # Errors
     /// [`SubmitError::CatchingUp`].
@@ -332,7 +332,9 @@ impl Admin for Arc<Replica> {
     }
 
     fn back_up(&self) -> Result<Vec<u8>, SubmitError> {
-        self.back_up_for(Level::ONE)
+        let backup = Replica::back_up(self)?;
+        let level = level_to_keep_notes(&backup.residue);
+        Ok(backup.readable_at(level).encode())
     }
 
     fn back_up_for(&self, level_max: Level) -> Result<Vec<u8>, SubmitError> {
@@ -389,5 +391,17 @@ impl Admin for Arc<Replica> {
 
     fn register_metrics(&self, registry: &mut Registry) {
         Replica::register_metrics(self, registry);
+    }
+}
+
+/// The lowest level at which a backup has all pauses and sequence numbers. A caller that names no level may be the command
+/// line of 0.1.0, which reads only level 1. So the level rises only if there is something to keep.
+fn level_to_keep_notes(residue: &Residue) -> Level {
+    if residue.notes.pauses() > 0 || residue.notes.sequences() > 0 {
+        Level::FOUR
+    } else if residue.jobs.list("", "").any(|job| job.notes.pause.is_some()) {
+        Level::THREE
+    } else {
+        Level::ONE
     }
 }

@@ -71,8 +71,9 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter(
             "query",
             "level",
-            "The highest level that you can read. Without it the backup is of level 1, or 2 if there are jobs, and restores \
-             a cluster at that level. Below level 3 it does not say which API key made a job.",
+            "The highest level that you can read. Without it the backup is of level 1, or the lowest that keeps all: 2 if \
+             there are jobs, 3 if one is paused, and 4 if a lock is paused or has a sequence number. It restores a cluster \
+             at that level. Below level 3 it does not say which API key made a job.",
             &json!({"type": "integer", "minimum": 1, "maximum": u8::MAX}),
         )
         .responds_as(OCTETS, &json!({}))
@@ -150,15 +151,18 @@ async fn backup<N: Node>(State(shared): State<Arc<Shared<N>>>, by: Extension<Cal
     // Not the standard header `age`: caches add to that, and it can't say that the age is not known.
     let age = shared.state_age.after_catching_up(&node).await;
     let age = [(AGE_HEADER, age.map_or_else(|| "unknown".to_owned(), |age| age.as_millis().to_string()))];
-    let make = move || Ok(([(CONTENT_TYPE, OCTETS)], age, node.back_up_for(level_max)?).into_response());
+    let make = move || {
+        let backup = level_max.map_or_else(|| node.back_up(), |level_max| node.back_up_for(level_max))?;
+        Ok(([(CONTENT_TYPE, OCTETS)], age, backup).into_response())
+    };
     shared.pager.dump(&by, make).await
 }
 
-/// The highest level that the caller of a backup can read.
-fn level_max(uri: &Uri) -> Result<Level, ErrorBody> {
+/// The highest level that the caller of a backup can read, if it says so.
+fn level_max(uri: &Uri) -> Result<Option<Level>, ErrorBody> {
     let Some(level) = uri.query().and_then(|query| query.strip_prefix("level=")) else {
-        return refuse_query(uri).map(|()| Level::ONE);
+        return refuse_query(uri).map(|()| None);
     };
     let level = level.parse().ok().map(Level).filter(|level| *level >= Level::ONE);
-    level.ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, "level", "an integer from 1 to 255"))
+    level.map(Some).ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, "level", "an integer from 1 to 255"))
 }
