@@ -32,7 +32,7 @@ from setting import Setting, Shared
 # The modules with the cases that share one cluster. Those with the longest cases come first.
 TOPICS = (
     *("long_waits", "older", "many_locks", "batches", "polls", "orphans", "cases", "slow", "answers", "hints"),
-    *("losses", "terms", "owners", "jobs", "overload", "pools", "watch", "inputs", "names"),
+    *("losses", "terms", "owners", "late_releases", "jobs", "overload", "pools", "watch", "inputs", "names"),
 )
 CLIENTS = *LANGUAGES, "cli"
 # The locks that the cases about lists find.
