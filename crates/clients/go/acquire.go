@@ -16,8 +16,25 @@ func (a acquisition) request() request {
 	return r
 }
 
-// acquire takes a lock, and also returns until when to count on it.
+// acquire takes a lock, and also returns until when to count on it. It returns no token that a late release could end.
 func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
+	for {
+		granted, deadline, err := c.obtain(ctx, body, b)
+		if err != nil || body.Owner == nil {
+			return granted, deadline, err
+		}
+		release, isLate := processLateReleases.find(body.names(), granted.Token)
+		if !isLate {
+			return granted, deadline, nil
+		}
+		if err := c.repeatRelease(ctx, release, b); err != nil {
+			return grant{}, 0, err
+		}
+	}
+}
+
+// obtain asks until it has a grant that is still valid, and also returns until when to count on it.
+func (c *Client) obtain(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
 	asked := body.claim()
 	if err := processRegistry.awaitReleases(ctx, c, asked, b); err != nil {
 		return grant{}, 0, err

@@ -141,7 +141,7 @@ func (c *Client) Release(ctx context.Context, name, token string) error {
 	release := processRegistry.beginBareRelease(c, name, token)
 	defer processRegistry.endRelease(release)
 	if ctx.Done() == nil { // It never ends.
-		return c.release(ctx, name, token)
+		return c.releaseNoted(ctx, name, token)
 	}
 	releasing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -150,7 +150,7 @@ func (c *Client) Release(ctx context.Context, name, token string) error {
 		cancel()
 	})
 	defer stop()
-	err := c.release(releasing, name, token)
+	err := c.releaseNoted(releasing, name, token)
 	if errors.Is(err, context.Canceled) {
 		return fmt.Errorf("lockstead: %w (no node has confirmed the release)", ctx.Err())
 	}

@@ -164,7 +164,7 @@ func (r *registry) add(a *acquireInFlight, h *hold, deadline time.Duration) bool
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if slices.Contains(a.freed, h.token) {
-		a.freed = nil // The next try waits for that release. If the release fails, the token is good again.
+		a.freed = nil // The next try waits for that release. If the release fails, that try repeats it.
 		return false
 	}
 	isShared := func(t *tenure) bool { return t.isWantedBy(h.client, h.claim) }
@@ -278,7 +278,7 @@ func (r *registry) tidy(t *tenure) *releaseInFlight {
 	release := r.beginRelease(last.client, last.name, &last.claim)
 	go func() {
 		defer r.endRelease(release)
-		err := last.client.release(context.Background(), last.name, last.token)
+		err := last.release()
 		if err != nil && !errors.Is(err, ErrNotHolder) { // Its caller has returned, so only the logger can be told.
 			last.client.logger.Warn("a release failed, so the lock ends with its TTL", "lock", last.name, "error", err)
 		}
