@@ -28,6 +28,7 @@ final class Acquisition {
 
   private final Engine engine;
   private final Claim claim;
+  private final Owners.Entry owner;
   private final Map<String, Object> fields;
   private final long begunMs = Clock.nowMs();
   private final long waitUntilMs;
@@ -42,6 +43,7 @@ final class Acquisition {
   Acquisition(Engine engine, Claim claim, Owners.Entry owner) {
     this.engine = engine;
     this.claim = claim;
+    this.owner = owner;
     LockOptions options = claim.options();
     waitUntilMs = begunMs + options.waitMs();
     deadlineMs = waitUntilMs + engine.cluster.timeoutMs;
@@ -71,22 +73,48 @@ final class Acquisition {
     return value.substring(0, text.position());
   }
 
-  /** Returns a grant whose deadline has not passed. */
+  /** Returns a grant whose deadline has not passed, and that no late release can end. */
   Reply run() throws InterruptedException {
     boolean isQuiet = engine.admission.begin();
     try {
       while (true) {
         Reply granted = runWithNewId(isQuiet);
         if (granted != null) {
-          return granted;
-        }
-        if (Clock.nowMs() >= deadlineMs) {
+          String token = granted.body().string("token");
+          if (!isReleased(token)) {
+            return granted;
+          }
+          repeatRelease(token);
+        } else if (Clock.nowMs() >= deadlineMs) {
           throw new UnavailableException(
               "each grant arrived after its time was over: raise the ttl");
         }
       }
     } finally {
       engine.admission.end();
+    }
+  }
+
+  /** An acquire doesn't wait for the release of a bare token, so that may be answered by now. */
+  private boolean isReleased(String token) {
+    return claim.options().has("owner")
+        && (LateReleases.mayEnd(claim.names(), token) || owner.isRevoked(token));
+  }
+
+  /** Once a repeat is answered, the token is gone for good, and no other copy can do harm. */
+  private void repeatRelease(String token) throws InterruptedException {
+    String release = "an earlier release of the lock " + Text.quote(claim.name());
+    Reply reply;
+    try {
+      reply = new Call(engine.cluster, deadlineMs).ask(Request.release(claim.name(), token, null));
+    } catch (UnavailableException e) {
+      throw new UnavailableException(release + " has to be answered first: " + e.getMessage());
+    }
+    if (!reply.is("not_holder")) {
+      reply.orThrow();
+    }
+    if (Clock.nowMs() >= deadlineMs) {
+      throw new UnavailableException(release + " has used up the time: try again");
     }
   }
 

@@ -202,7 +202,12 @@ public final class Guard implements AutoCloseable {
       return; // The release was put off for too long: another program may have the token by now.
     }
     try {
-      engine.release(release, hasOwner ? Math.min(deadlineMs, lease.deadlineMs()) : deadlineMs);
+      if (hasOwner) {
+        long untilMs = Math.min(deadlineMs, lease.deadlineMs());
+        LateReleases.send(name(), lease.grant.token(), () -> engine.release(release, untilMs));
+      } else {
+        engine.release(release, deadlineMs);
+      }
     } catch (UnavailableException e) {
       Log.warn("the lock " + Text.quote(name()) + " is not released yet: " + e.getMessage());
       if (!hasOwner) {

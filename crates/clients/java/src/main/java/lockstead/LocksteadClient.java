@@ -112,7 +112,8 @@ public final class LocksteadClient implements AutoCloseable {
    */
   public void release(String name, String token) {
     Request release = Request.release(name, token, null);
-    Owners.revoke(token, () -> engine.release(release, Clock.nowMs() + cluster.timeoutMs));
+    Runnable send = () -> engine.release(release, Clock.nowMs() + cluster.timeoutMs);
+    Owners.revoke(token, () -> LateReleases.send(name, token, send));
   }
 
   /** Says who holds a lock, and who waits for it. */

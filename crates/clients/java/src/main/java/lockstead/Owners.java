@@ -113,14 +113,18 @@ final class Owners {
       return locked(() -> List.copyOf(leases)).stream().anyMatch(Lease::isHeld);
     }
 
+    /** Whether the release of this bare token has overlapped with the acquires in flight. */
+    boolean isRevoked(String token) {
+      return locked(() -> revoked.contains(token) || REVOKING.contains(token));
+    }
+
     /** {@code grant} is null if the acquire has failed, and {@code lease} also for a bare token. */
     void endAcquire(@Nullable Grant grant, @Nullable Lease lease) {
       List<Runnable> due = new ArrayList<>();
       boolean isRevoked;
       LOCK.lock();
       try {
-        isRevoked =
-            grant != null && (revoked.contains(grant.token()) || REVOKING.contains(grant.token()));
+        isRevoked = grant != null && isRevoked(grant.token());
         if (grant != null) {
           putOff.remove(grant.token());
         }
