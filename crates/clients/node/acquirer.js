@@ -3,19 +3,21 @@
 "use strict";
 
 const { Ticket } = require("./admission.js");
-const { ACQUIRE, deadlineOf, LIVEZ } = require("./answers.js");
+const { ACQUIRE, deadlineOf, LIVEZ, RELEASE } = require("./answers.js");
 const { crypto, os, path, performance, util } = require("./builtins.js");
 const { Call } = require("./call.js");
 const { endsWithin, now, TIMER_MAX } = require("./clock.js");
 const {
   AlreadyDoneError,
   HeldError,
+  NotHolderError,
   UnavailableError,
 } = require("./errors.js");
 const { warnIfMisscheduled } = require("./jobs.js");
 const { KeepCheck } = require("./keep.js");
+const { hasLateRelease } = require("./late-releases.js");
 const { Leftovers } = require("./leftovers.js");
-const { Flight, isNested, releasesOf } = require("./registry.js");
+const { Flight, isNested, releasesOf, releaseToken } = require("./registry.js");
 const { claimsOfTask } = require("./task.js");
 
 /**
@@ -91,8 +93,13 @@ class Acquirer {
         const freeing = flight?.releases.find(
           (one) => one.token === answer.token,
         );
-        if (!freeing) return { answer, lease: guard?.(granted) };
-        await this.#awaitRelease(freeing.ended, time);
+        if (freeing) {
+          await this.#awaitRelease(freeing.ended, time);
+        } else if (flight && hasLateRelease(claim.names, answer.token)) {
+          await this.#repeatRelease(claim.names[0], answer.token, time);
+        } else {
+          return { answer, lease: guard?.(granted) };
+        }
       } finally {
         flight?.end();
       }
@@ -126,6 +133,34 @@ class Acquirer {
     const message =
       "no node could answer: this owner's last release of the lock is still unanswered";
     throw new UnavailableError(message, { code: "unavailable" });
+  }
+
+  /**
+   * Sends a late release again, in the time of the acquire that got its token.
+   * Once that is answered, the token is gone for good, and no other copy can do
+   * harm.
+   *
+   * @param {string} name
+   * @param {string} token
+   * @param {Time} time
+   */
+  async #repeatRelease(name, token, time) {
+    const body = { name, token };
+    const send = () => this.#cluster.call(RELEASE, { ...time, body });
+    const release = `an earlier release of the lock ${JSON.stringify(name)}`;
+    try {
+      await releaseToken(this.#cluster, body, send);
+    } catch (error) {
+      if (error instanceof UnavailableError) {
+        const message = `${release} has to be answered first: ${error.message}`;
+        throw new UnavailableError(message, { code: "unavailable" });
+      }
+      if (!(error instanceof NotHolderError)) throw error;
+    }
+    if (performance.now() - time.started >= time.wait + this.#cluster.timeout) {
+      const message = `${release} has used up the time: try again`;
+      throw new UnavailableError(message, { code: "unavailable" });
+    }
   }
 
   /**

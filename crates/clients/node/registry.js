@@ -12,6 +12,7 @@
 "use strict";
 
 const { now } = require("./clock.js");
+const { noteRelease } = require("./late-releases.js");
 
 /**
  * @typedef {import("./claim.js").Claim} Claim
@@ -269,6 +270,7 @@ function releaseToken(cluster, { name, token }, send) {
  */
 function startRelease(name, token, claim, send) {
   const reply = Promise.resolve().then(send);
+  if (!claim || claim.key) noteRelease(name, token, reply);
   const forget = () => releasesByName.delete(name, release);
   /** @type {Release} */
   const release = { token, claim, ended: reply.then(forget, forget) };
