@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Any, cast
 from urllib.parse import quote, urlencode
 
-from . import _green, _inputs, _log, _registry
+from . import _green, _inputs, _late_releases, _log, _registry
 from ._access import Access, Path
 from ._address import Address, read_endpoints
 from ._admission import Admissions, Groups, Ticket
@@ -170,7 +170,7 @@ class Calls:
         request, release = _proof(name, token), Release(self._cluster, self._release_max)
         try:
             _registry.free(name, token, release)
-            _body((yield from self._release(request, blocks=blocks)))
+            _body((yield from _late_releases.noted(name, token, self._release(request, blocks=blocks))))
         finally:
             _registry.finish_freeing(name, release)
 
@@ -245,7 +245,11 @@ class Calls:
             if (valid_for := deadline_of(reply) - now()) > 0:
                 if is_unsure:  # Nobody renews the lock during this wait.
                     yield from self._cancel(leftovers, reply.answer.body["fence"], within=valid_for / 8)
-                if hold := self._accept(claim, reply):
+                token = reply.answer.body["token"]
+                if terms.owner is not None and _late_releases.may_end(terms.names, token):
+                    claim.leftovers = None
+                    yield from self._repeat_release(terms.names[0], token, budget)
+                elif hold := self._accept(claim, reply):
                     return hold
                 continue
             yield from self._cancel(leftovers)  # The cluster may count this grant for longer than we may.
@@ -297,6 +301,18 @@ class Calls:
 
         yield from background.chores.run(first_attempt, min(within, leftovers.patience))
 
+    def _repeat_release(self, name: str, token: str, budget: Budget) -> Steps[None]:
+        """Sends a late release again, in the time of the acquire that got its token."""
+        release = f"an earlier release of the lock {name!r}"
+        try:
+            _, answer = yield from Ask(self._cluster, RELEASE, _proof(name, token), budget).run()
+        except Unavailable as trouble:
+            raise Unavailable(f"{release} has to be answered first: {trouble}") from None
+        if not _late_releases.is_final(answer):
+            raise as_error(answer)
+        if now() > budget.end:
+            raise Unavailable(f"{release} has used up the time: try again")
+
     def _release_later(self, request: Json) -> None:
         self._background.chores.repeat(lambda budget: Ask(self._cluster, RELEASE, request, budget).run())
 
@@ -319,8 +335,9 @@ class Calls:
         hold = release.hold
         assert hold
         release.until, release.send_late = now() + self._release_max, None
+        send = self._release(_proof(hold.name, hold.token), blocks=hold.taker.blocks)
         try:
-            answer = yield from self._release(_proof(hold.name, hold.token), blocks=hold.taker.blocks)
+            answer = yield from _late_releases.noted(hold.name, hold.token, send)
         except Error:
             _registry.finish(release)
             raise
