@@ -91,7 +91,9 @@ module Lockstead
 
       wait_for_release if @terms.owner
       check_keep
-      ask_until_granted(@start..(@start + @wait))
+      queued = @start..(@start + @wait)
+      repeat_release while ask_until_granted(queued) && late_release?
+      @grant
     ensure
       @cluster.log.flush
     end
@@ -105,6 +107,22 @@ module Lockstead
 
         @bell.wait_until(@give_up)
       end
+    end
+
+    def late_release? = @terms.owner && LateReleases.may_end?(@terms.names, @grant.value[:token])
+
+    # Drops the grant, and sends the late release of its token again, in the time of this acquire.
+    def repeat_release
+      token = @grant.value[:token]
+      @grant = nil
+      release = "an earlier release of #{@terms.name.inspect}"
+      answer = Registry.release_token(@cluster, @terms.name, token) do
+        @cluster.call(Request.release(@terms.name, token), @bell, give_up: @give_up)
+      rescue Unavailable => e
+        raise Unavailable, "#{release} has to be answered first: #{e.message}"
+      end
+      answer.value if answer && !LateReleases.final?(answer) # It raises the refusal.
+      raise Unavailable, "#{release} has used up the time: try again" if Lockstead.now > @give_up
     end
 
     # A keep that is refused only after the work would let every machine do the work. The check changes nothing.

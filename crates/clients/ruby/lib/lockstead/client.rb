@@ -93,10 +93,9 @@ module Lockstead
     def release(name, token)
       name = Input.string(:name, name)
       token = Input.string(:token, token)
-      request = Request.release(name, token)
       # Nothing cancels this: a release goes on if its caller is interrupted.
       answer = Background.run do
-        Registry.release_token(@cluster, name, token) { @cluster.call_in_turn(request) }
+        Registry.release_token(@cluster, name, token) { LateReleases.release(@cluster, name, token) }
       ensure
         @cluster.log.flush
       end
