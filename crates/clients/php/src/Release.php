@@ -20,12 +20,14 @@ final class Release
     /**
      * @param Closure(): bool $prepare runs before the release or a copy is sent, and says whether to send it. By then
      *                                 the release is in the registry, so no acquire can slip in after the decision.
+     * @param bool $mayHaveOwner whether a later acquire may get the same token
      */
     public function __construct(
         public readonly Cluster $cluster,
         public readonly string $name,
         private readonly string $token,
         private readonly Closure $prepare,
+        private readonly bool $mayHaveOwner = true,
     ) {
     }
 
@@ -66,6 +68,11 @@ final class Release
     private function ask(float $until): Answer
     {
         $request = new Request(Request::RELEASE, ['name' => $this->name, 'token' => $this->token], $until);
-        return (new Call($this->cluster, $request))->run();
+        $isNewNote = $this->mayHaveOwner && LateReleases::add($this->name, $this->token);
+        $answer = (new Call($this->cluster, $request))->run();
+        if ($isNewNote && in_array($answer->code, [null, 'not_holder'], true)) {
+            LateReleases::remove($this->name, $this->token);
+        }
+        return $answer;
     }
 }
