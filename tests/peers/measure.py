@@ -11,10 +11,14 @@ from typing import NamedTuple
 
 import clusters
 import plan
+import warm_up
 from clusters import ENVIRONMENT, RunError
 from plan import Figures, Load, Pace, Result
+from warm_up import WarmUp
 
-JAVA_WARM_UP_SECONDS = 8  # Java gets faster under load, so it needs many callers, on a slow link above all.
+# Java gets faster with each request, so a warm-up needs many callers, on a slow link above all. Many connections run
+# other code than one, so it has both forms.
+WARM_UP_CALLERS = {"shared": plan.WARM_UP.callers, "separate": 64}
 RENEWAL_SECONDS_MAX = 0.5
 OVERTIME_SECONDS_MAX = 60
 SAMPLE_SECONDS = 0.1
@@ -55,16 +59,15 @@ class Turn(NamedTuple):
     def kind(self) -> str:
         return "lockstead" if self.system in plan.LOCKSTEAD_BUILDS else self.system
 
-    def take(self, earlier: list[Result], record: Callable[[Result], None]) -> None:
-        """Measures all loads. A peer gets only its best form, once the earlier results show which that is."""
+    def take(self, loads: list[Load], record: Callable[[Result], None]) -> None:
+        """Measures the loads in all their forms."""
         kind, doing = clusters.KINDS[self.kind], "starting"
         try:
             with clusters.cluster(kind, self.program, self.round_trip_ms, self.work) as running:
                 leader, doing = running.leader, "warming up"
-                callers, seconds = (1024, JAVA_WARM_UP_SECONDS) if self.system == "zookeeper" else (64, 1)
-                self.call(leader, "shared", Load("acquire", callers), seconds)
-                for load in plan.LOADS:
-                    for form in self.forms(load, earlier):
+                record(Result(self.round_trip_ms, self.system, "both", plan.WARM_UP, self.warm_up(leader)._asdict()))
+                for load in loads:
+                    for form in plan.forms(self.system, load, self.round_trip_ms):
                         doing = f"{load.workload} with {load.callers} callers, {form}"
                         figures = self.measure(leader, form, load)
                         if clusters.leader(kind) != leader:
@@ -74,10 +77,12 @@ class Turn(NamedTuple):
             error.args = (f"{self.system} at {self.round_trip_ms} ms, {doing}: {error}",)
             raise
 
-    def forms(self, load: Load, earlier: list[Result]) -> tuple[str, ...]:
-        same = (self.round_trip_ms, self.system, load)
-        best = plan.best(result for result in earlier if (result.round_trip_ms, result.system, result.load) == same)
-        return (best[0],) if best and self.kind != "lockstead" else plan.forms(self.system, load, self.round_trip_ms)
+    def warm_up(self, leader: str) -> WarmUp:
+        def step() -> float:
+            measured = (self.call(leader, form, Load("acquire", count), 1) for form, count in WARM_UP_CALLERS.items())
+            return sum(figures["per_second"] for figures in measured)
+
+        return warm_up.until_flat(step, warm_up.JAVA_SECONDS_MIN if self.system == "zookeeper" else 0)
 
     def measure(self, leader: str, form: str, load: Load) -> Figures:
         longer = {plan.LATENCY: self.pace.latency_seconds, plan.RENEWALS_SATURATED: self.pace.saturated_seconds}

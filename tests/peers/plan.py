@@ -1,6 +1,5 @@
 """The measurements that each system gets at a round trip, and their results."""
 
-from collections import defaultdict
 from collections.abc import Iterable
 from statistics import median
 from typing import NamedTuple
@@ -8,7 +7,8 @@ from typing import NamedTuple
 SATURATING = 4096  # callers: a node works on that many operations of batches at once
 BUSY = 16  # callers beside the acquires whose latency is measured
 LOCKSTEAD_BUILDS = ("lockstead", "baseline")
-BENCH_FORMS = ("single", "combined")  # These are measured with `lockstead bench`, and all others with ./callers.
+GO_FORMS = ("shared", "separate")  # ./callers has one client for all callers, or a client for each.
+BENCH_FORMS = ("single", "combined")  # These are measured with `lockstead bench`.
 
 
 class Pace(NamedTuple):
@@ -30,11 +30,17 @@ class Load(NamedTuple):
     workload: str
     callers: int
 
+    @property
+    def name(self) -> str:
+        return f"{self.workload}-{self.callers}"
+
 
 CYCLES = [Load("acquire", callers) for callers in (1, 16, 64, 256)]
 RENEWALS, RENEWALS_SATURATED, LATENCY = Load("renew", 64), Load("renew", SATURATING), Load("latency", BUSY)
 # The saturating load is last, because it leaves thousands of locks behind.
 LOADS = [*CYCLES, LATENCY, RENEWALS, RENEWALS_SATURATED]
+# Its result has the figures `seconds` and `is_flat`.
+WARM_UP = Load("warm-up", 1024)
 
 # per_second, or p50_ms and p99_ms. Lockstead's saturated renewals also have nodes_cpu_us, and callers, which may be
 # fewer than the load says.
@@ -55,22 +61,20 @@ def forms(system: str, load: Load, round_trip_ms: int) -> tuple[str, ...]:
         return ()
     if system == "redis" and load in (LATENCY, RENEWALS_SATURATED):
         return ()
-    if system in LOCKSTEAD_BUILDS:
-        has_bench = not round_trip_ms and load not in (LATENCY, RENEWALS_SATURATED)
-        return ("shared", *BENCH_FORMS) if has_bench else ("shared",)
     if load == RENEWALS_SATURATED:
         return ("shared",)
-    return ("separate",) if load.callers == 1 else ("separate", "shared")
+    # One caller has one client either way, so one form stands for both.
+    in_go = ("separate",) if load.callers == 1 else GO_FORMS
+    has_bench = system in LOCKSTEAD_BUILDS and not round_trip_ms and load != LATENCY
+    return (*in_go, *BENCH_FORMS) if has_bench else in_go
 
 
-def best(results: Iterable[Result]) -> tuple[str, Figures] | None:
-    """Returns the best form among results for one load, and its medians. A form that was given up does not count."""
-    rounds: dict[str, list[Figures]] = defaultdict(list)
-    for result in results:
-        rounds[result.form].append(result.figures)
-    medians = [
-        (form, {name: median(figures[name] for figures in own) for name in own[0]})
-        for form, own in rounds.items()
-        if len(own) == max(map(len, rounds.values()))
-    ]
-    return max(medians, key=lambda pair: pair[1].get("per_second") or -pair[1]["p50_ms"], default=None)
+def counts_for(result: Result, form: str) -> bool:
+    """Whether a result belongs into the row of a form."""
+    return result.form == form or (result.load.callers == 1 and result.form in GO_FORMS and form in GO_FORMS)
+
+
+def median_of(results: Iterable[Result], figure: str) -> float | None:
+    """Returns the median of a figure over the rounds, if any has it."""
+    values = [result.figures[figure] for result in results if figure in result.figures]
+    return median(values) if values else None

@@ -11,13 +11,14 @@ from typing import NamedTuple
 
 import chart
 import plan
+import warm_up
 from plan import Load, Result
 
 
 class Row(NamedTuple):
     title: str
     system: str
-    forms: tuple[str, ...]  # A cell shows the best of them.
+    form: str
     colour: str  # It has to stand out from white and from black.
 
 
@@ -30,14 +31,18 @@ class Column(NamedTuple):
 
 Cells = dict[Column, float]
 
-CLIENTS = {"single": "single calls", "combined": "combined calls", "shared": "Go client"}
+GO_CLIENTS = {"shared": "one client", "separate": "a client each"}
+CLIENTS = {"single": "single calls", "combined": "combined calls"} | {
+    form: f"Go, {clients}" for form, clients in GO_CLIENTS.items()
+}
 REPLICATED = [
-    Row("etcd, 3 nodes", "etcd", ("separate", "shared"), chart.GREY),
-    Row("ZooKeeper, 3 nodes", "zookeeper", ("separate", "shared"), chart.GREY),
+    Row(f"{name}, {clients}", system, form, chart.GREY)
+    for name, system in [("etcd", "etcd"), ("ZooKeeper", "zookeeper")]
+    for form, clients in GO_CLIENTS.items()
 ]
-REDIS = Row("Redis, 1 node", "redis", ("separate", "shared"), "#c9825b")
+REDIS = [Row(f"Redis, 1 node, {clients}", "redis", form, "#c9825b") for form, clients in GO_CLIENTS.items()]
 LOCKSTEAD = [
-    Row(f"{name}, {client}", system, (form,), colour)
+    Row(f"{name}, {client}", system, form, colour)
     for name, system, colour in [("Baseline", "baseline", "#8f7ad6"), ("Lockstead", "lockstead", "#2f81f7")]
     for form, client in CLIENTS.items()
 ]
@@ -48,6 +53,7 @@ RATES = [
 ]
 LATENCIES = [Column("acquire", f"{name} in ms", plan.LATENCY, f"{name}_ms") for name in ("p50", "p99")]
 COLUMNS = RATES + LATENCIES
+TITLES = [f"{column.title}, {column.subtitle}" for column in COLUMNS]
 
 
 def line(result: Result) -> str:
@@ -62,14 +68,19 @@ def parse(text: str) -> Result:
     return Result(int(round_trip_ms), system, form, Load(workload, int(callers)), figures)
 
 
+def of_row(results: list[Result], row: Row, round_trip_ms: int) -> list[Result]:
+    of_system = (result for result in results if (result.round_trip_ms, result.system) == (round_trip_ms, row.system))
+    return [result for result in of_system if plan.counts_for(result, row.form)]
+
+
 def medians(results: list[Result], round_trip_ms: int) -> dict[Row, Cells]:
     """Returns the rows that were measured at a round trip."""
     rows: dict[Row, Cells] = {}
-    for row in [*REPLICATED, REDIS, *LOCKSTEAD]:
-        own = [r for r in results if (r.round_trip_ms, r.system) == (round_trip_ms, row.system) and r.form in row.forms]
+    for row in [*REPLICATED, *REDIS, *LOCKSTEAD]:
+        own = of_row(results, row, round_trip_ms)
         for column in COLUMNS:
-            if best := plan.best(result for result in own if result.load == column.load):
-                rows.setdefault(row, {})[column] = best[1][column.figure]
+            if value := plan.median_of((result for result in own if result.load == column.load), column.figure):
+                rows.setdefault(row, {})[column] = value
     return rows
 
 
@@ -87,9 +98,15 @@ def table(corner: str, titles: Iterable[str], rows: dict[str, list[str]]) -> str
 
 def tables(round_trip_ms: int, rows: dict[Row, Cells]) -> Iterable[str]:
     """Yields the figures at one round trip, and their ratios to the best replicated peer if one was measured."""
-    titles = [f"{column.title}, {column.subtitle}" for column in COLUMNS]
     shown = {row.title: [number(cells[c]) if c in cells else "-" for c in COLUMNS] for row, cells in rows.items()}
-    yield table(f"round trip {round_trip_ms} ms", titles, shown)
+    yield table(f"round trip {round_trip_ms} ms", TITLES, shown)
+    yield from ratio_tables("times the best replicated peer", rows)
+    separate = {row: cells for row, cells in rows.items() if row.form == "separate"}
+    yield from ratio_tables("times the best replicated peer with a client each", separate)
+
+
+def ratio_tables(corner: str, rows: dict[Row, Cells]) -> Iterable[str]:
+    """Yields one table, if the rows have both Lockstead and a replicated peer."""
     best = {
         column: (min if column in LATENCIES else max)(values)
         for column in COLUMNS
@@ -101,19 +118,25 @@ def tables(round_trip_ms: int, rows: dict[Row, Cells]) -> Iterable[str]:
         if row in LOCKSTEAD
     }
     if best and ratios:
-        yield table("times the best replicated peer", titles, ratios)
+        yield table(corner, TITLES, ratios)
 
 
 def renewal_costs(results: list[Result], round_trips: list[int]) -> Iterable[str]:
     """Yields the CPU time that a renewal costs Lockstead's three nodes together, when they are saturated."""
     shown = {}
     for row in LOCKSTEAD:
-        own = [r for r in results if r.system == row.system and r.form in row.forms and "nodes_cpu_us" in r.figures]
-        costs = [plan.best(result for result in own if result.round_trip_ms == ms) for ms in round_trips]
-        if own:
-            shown[row.title] = [number(cost[1]["nodes_cpu_us"]) if cost else "-" for cost in costs]
+        costs = [plan.median_of(of_row(results, row, ms), "nodes_cpu_us") for ms in round_trips]
+        if any(costs):
+            shown[row.title] = [number(cost) if cost else "-" for cost in costs]
     if shown:
         yield table("µs of the nodes' CPU time per renewal, by round trip", (f"{ms} ms" for ms in round_trips), shown)
+
+
+def warm_up_warnings(results: list[Result]) -> Iterable[str]:
+    """Yields a line for each cluster whose rate never got flat."""
+    for result in results:
+        if result.load == plan.WARM_UP and not result.figures["is_flat"]:
+            yield warm_up.warning(f"{result.system} at {result.round_trip_ms} ms", result.figures["seconds"])
 
 
 def publish(results: list[Result], chart_path: Path | None) -> None:
@@ -122,7 +145,8 @@ def publish(results: list[Result], chart_path: Path | None) -> None:
         sys.exit("peers: nothing was measured")
     by_round_trip = {ms: medians(results, ms) for ms in sorted({result.round_trip_ms for result in results})}
     figures = [text for ms, rows in by_round_trip.items() for text in tables(ms, rows)]
-    print("Rates are per second.", *figures, *renewal_costs(results, [*by_round_trip]), sep="\n\n")
+    costs = renewal_costs(results, [*by_round_trip])
+    print(*warm_up_warnings(results), "Rates are per second.", *figures, *costs, sep="\n\n")
     if chart_path:
         bars = [
             chart.Row(row.title, row.colour, [(cells[c], number(cells[c])) if c in cells else None for c in RATES])
