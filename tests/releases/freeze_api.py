@@ -24,6 +24,9 @@ FOREIGN = [
     *("std::time::SystemTime", "serde_json::value::RawValue", "lockstead_client::api", "lockstead_core::history"),
     *(f"lockstead_core::events::{name}" for name in ("Change", "Position", "Watched")),
     *(f"lockstead_core::jobs::{name}" for name in ("Job", "JobAction", "JobChange", "JobSetting", "Pause", "Run")),
+    *(f"lockstead_core::insight::{name}" for name in ("Link", "Top")),
+    *(f"lockstead_core::notes::{name}" for name in ("LockPause", "NoteChange", "Sequenced")),
+    "std::os::fd::BorrowedFd",
 ]
 DERIVED = {"Deserialize": "DeserializeOwned", "thiserror::Error": "std::error::Error", "JsonSchema": "Sized"}
 # Traits that name a private type, or a crate that users don't get from us.
@@ -150,7 +153,7 @@ def freeze(source, module):
     files = sorted((source / f"crates/lockstead-{crate}/src").glob(f"{inner or '*'}.rs"))
     text = "".join(code(file) for file in files if f"{module}::{file.stem}" not in MODULES)
     public = exports(source, f"lockstead_{module}")
-    body = "\n".join(statements(text, public)).replace("bytes::Bytes", "Bytes")
+    body = "\n".join(statements(text, public)).replace("bytes::Bytes", "Bytes").replace("crate::api::", "api::")
     paths = {path.split("::")[-1]: path for path in FOREIGN}
     for origin in [*reversed(MODULES[module]), f"lockstead_{module}"]:
         paths |= {name: f"{origin}::{name}" for name in exports(source, origin)}

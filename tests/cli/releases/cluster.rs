@@ -14,7 +14,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{RELEASES, Release, assert_same_jobs, difference, job_lists};
+use super::{RELEASES, Release, assert_same_jobs, difference, has_ended_pause, job_lists};
 use crate::harness::clock::{eventually, now, secs};
 use crate::harness::node::{LOCKSTEAD, Node};
 use crate::harness::ports::free_address;
@@ -39,7 +39,13 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
         for (path, jobs) in job_lists(&recorded) {
             assert_same_jobs(jobs, &cluster.ask(first, "GET", path, &Value::Null).body);
         }
-        recorded["calls"].as_array().unwrap().iter().for_each(|call| cluster.replay(call));
+        let calls = recorded["calls"].as_array().unwrap().iter();
+        calls.filter(|call| !has_ended_pause(&call["answer"])).for_each(|call| cluster.replay(call));
+        // A replay lets `waited_ms` vary, but a wait that was stored must not.
+        for (name, waited_ms) in recorded["waits"].as_object().into_iter().flatten() {
+            let history = cluster.ask(first, "GET", &format!("/v1/locks/history?name={name}"), &Value::Null);
+            assert_eq!(&history.body["holds"][0]["waited_ms"], waited_ms, "{history:?}");
+        }
 
         let grant = cluster.ask(first, "POST", "/v1/locks/acquire", &json!({"name": "new", "owner": "test"}));
         assert_eq!(grant.body["fence"], recorded["backup"]["last_fence"].as_u64().unwrap() + 1, "{grant:?}");
@@ -72,6 +78,9 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
 
 /// Releases up to level 3 wrongly counted a latch as a lock. Each recorded lock of Redisson has one, the first of its unlocks.
 fn without_latches(mut recorded: Value) -> Value {
+    if recorded["level"].as_u64() >= Some(4) {
+        return recorded;
+    }
     let first_latch = format!("}}:{:032x}", 1);
     let commands = recorded["redis"].as_array().into_iter().flatten();
     let latches = commands.filter(|call| call["command"].to_string().contains(&first_latch)).count() as u64;

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use lockstead_flock::{AcquireOptions, LockDir};
 
-use super::{RELEASES, Release, assert_same_jobs, difference, job_lists};
+use super::{RELEASES, Release, answers, assert_same_jobs, difference, has_ended_pause, job_lists};
 use crate::harness::clock::secs;
 use crate::harness::cluster::Setup;
 use crate::harness::locker::take;
@@ -24,6 +24,13 @@ fn a_backup_of_each_release_is_read_and_restored() {
         assert!(take(&cluster.api(1), "plain", secs(60)).fence > floor);
         for (path, jobs) in job_lists(&release.recorded()) {
             assert_same_jobs(jobs, &cluster.api(1).read(path).unwrap().must_be_ok().body);
+        }
+        for (path, notes) in answers(&release.recorded()) {
+            let shows_notes = path.starts_with("/v1/locks/list?has=") || path == "/v1/locks/get?name=timed-pause";
+            if shows_notes && !has_ended_pause(notes) {
+                let restored = cluster.api(1).read(path).unwrap();
+                assert_eq!(difference(path, notes, &restored.body), None, "{restored:?}");
+            }
         }
     }
 }
@@ -49,6 +56,13 @@ fn a_named_lock_is_in_the_file_that_each_release_used() {
         assert!(locks.lock_path("jobs/né").unwrap().exists());
         locks.acquire("jobs/né", AcquireOptions::default()).unwrap().release().unwrap();
     }
+}
+
+#[test]
+fn the_last_holder_of_a_file_lock_of_0_4_0_is_known() {
+    let home = Release("9f7ba7ec").unpack();
+    let path = LockDir::open(home.path().join("locks")).unwrap().lock_path("jobs/né").unwrap();
+    assert_ne!(lockstead_flock::last_hold(path).unwrap().unwrap().metadata.owner_pid, 0);
 }
 
 #[test]

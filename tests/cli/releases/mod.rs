@@ -12,7 +12,10 @@ use lockstead_chaos::process::isolated;
 use serde_json::Value;
 use tempfile::TempDir;
 
-const RELEASES: [Release; 4] = [Release("3dbcc9b"), Release("4c4eb8b"), Release("df7ef9a"), Release("7a86b8b")];
+use crate::harness::clock::secs;
+
+const RELEASES: [Release; 5] =
+    [Release("3dbcc9b"), Release("4c4eb8b"), Release("df7ef9a"), Release("7a86b8b"), Release("9f7ba7ec")];
 
 /// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
 const VARYING: &str = "allowed applied built_at bytes clock_skew_ms committed disk_bytes entries index lag \
@@ -51,20 +54,31 @@ impl Release {
     }
 }
 
-/// The recorded lists of declared, paused, resumed and failed jobs. Releases before level 3 have none.
+/// The recorded lists of declared, paused, resumed, overdue and failed jobs. Releases before level 3 have none.
 fn job_lists(recorded: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let calls = recorded["calls"].as_array().unwrap().iter();
-    let answers = calls.map(|call| (call["path"].as_str().unwrap(), &call["answer"]));
-    answers.filter(|(path, _)| ["/v1/jobs?prefix=snapshot/", "/v1/jobs?prefix=log/"].contains(path))
+    let starts = ["/v1/jobs?prefix=snapshot/", "/v1/jobs?prefix=log/", "/v1/jobs?prefix=level-4/"];
+    answers(recorded).filter(move |(path, _)| starts.iter().any(|start| path.starts_with(start)))
 }
 
-/// Compares `overdue_at` too, because no other field shows when a job was resumed. These jobs are in UTC, so new zone
-/// data can't move it.
+/// The path and the response of each recorded call.
+fn answers(recorded: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    let calls = recorded["calls"].as_array().unwrap().iter();
+    calls.map(|call| (call["path"].as_str().unwrap(), &call["answer"]))
+}
+
+/// Compares `overdue_at` too, because no other field shows when a job was resumed, or which period it has missed. These
+/// jobs are in UTC, so new zone data can't move it.
 fn assert_same_jobs(old: &Value, new: &Value) {
     assert_eq!(difference("the list", old, new), None, "{new}");
     for (old, new) in old["jobs"].as_array().unwrap().iter().zip(new["jobs"].as_array().unwrap()) {
         assert_eq!(old["overdue_at"], new["overdue_at"], "{new}");
     }
+}
+
+/// Whether a recorded `not_held` shows a pause that has ended by itself since then, or is about to.
+fn has_ended_pause(answer: &Value) -> bool {
+    let until = answer["error"]["paused"]["until"].as_str().map(|until| humantime::parse_rfc3339(until).unwrap());
+    until.is_some_and(|until| (until - secs(3_600)).elapsed().is_ok())
 }
 
 /// The first field of an old response that is missing or different in the new one. New fields are allowed.

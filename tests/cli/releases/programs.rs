@@ -6,6 +6,8 @@ mod program_3dbcc9b;
 mod program_4c4eb8b;
 #[path = "../../releases/7a86b8b/program.rs"]
 mod program_7a86b8b;
+#[path = "../../releases/9f7ba7ec/program.rs"]
+mod program_9f7ba7ec;
 #[path = "../../releases/df7ef9a/program.rs"]
 mod program_df7ef9a;
 #[path = "../../harness/rerun.rs"]
@@ -17,6 +19,10 @@ mod signatures_4c4eb8b;
 #[expect(clippy::needless_lifetimes, reason = "generated")]
 #[path = "../../releases/7a86b8b/signatures/mod.rs"]
 mod signatures_7a86b8b;
+#[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
+#[expect(clippy::needless_lifetimes, reason = "generated")]
+#[path = "../../releases/9f7ba7ec/signatures/mod.rs"]
+mod signatures_9f7ba7ec;
 #[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
 #[path = "../../releases/df7ef9a/signatures/mod.rs"]
 mod signatures_df7ef9a;
@@ -35,4 +41,5 @@ fn the_rust_program_of_each_release_still_works() {
     runtime.block_on(program_4c4eb8b::run(&endpoint));
     runtime.block_on(program_df7ef9a::run(&endpoint));
     runtime.block_on(program_7a86b8b::run(&endpoint));
+    runtime.block_on(program_9f7ba7ec::run(&endpoint));
 }
