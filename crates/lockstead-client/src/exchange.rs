@@ -77,6 +77,11 @@ pub(crate) struct Sending {
     pub(crate) connection: Connection,
     /// For connecting, the TLS handshake and the answer together.
     pub(crate) time_max: Duration,
+    /// How long it may wait for its turn in a lane.
+    pub(crate) queue_time_max: Duration,
+    /// How long it may be unanswered once a lane has sent it, even beyond `queue_time_max`.
+    pub(crate) answer_grace: Duration,
+    sent_at: Mutex<Instant>,
     /// Whether the batch that it has joined may reach the node.
     batch: OnceLock<watch::Receiver<bool>>,
     captured: Mutex<Option<CaptureConnection>>,
@@ -85,7 +90,25 @@ pub(crate) struct Sending {
 
 impl Sending {
     pub(crate) fn new(connection: Connection, time_max: Duration) -> Self {
-        Self { connection, time_max, batch: OnceLock::new(), captured: Mutex::default(), stream: Mutex::default() }
+        Self {
+            connection,
+            time_max,
+            queue_time_max: time_max,
+            answer_grace: Duration::ZERO,
+            sent_at: Instant::now().into(),
+            batch: OnceLock::new(),
+            captured: Mutex::default(),
+            stream: Mutex::default(),
+        }
+    }
+
+    /// When the request was sent, alone or in a batch. Until then, when it was made.
+    pub(crate) fn sent_at(&self) -> Instant {
+        *self.sent_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note_sent(&self) {
+        *self.sent_at.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
     /// The body of the answer, if that is a stream of events.
@@ -102,10 +125,12 @@ impl Sending {
 
     /// Records that the request is part of a batch. The batch goes on at least until this `Sending` is dropped.
     pub(crate) fn go_with(&self, batch: watch::Receiver<bool>) {
+        self.note_sent();
         let _joined_before = self.batch.set(batch);
     }
 
     fn watch(&self, request: &mut Request<Full<Bytes>>) {
+        self.note_sent();
         *self.captured.lock().unwrap_or_else(PoisonError::into_inner) = Some(capture_connection(request));
     }
 
@@ -150,6 +175,9 @@ pub(crate) enum SendError {
     /// No connection: the node knows nothing of the request.
     #[error("{0}")]
     NotSent(String),
+    /// The request did not get its turn in a lane in time.
+    #[error("the request was not sent, because the node has not answered the earlier ones of this client")]
+    HeldBack,
     /// The connection was lost, or no answer came in time: it may or may not have taken effect.
     #[error("{0}")]
     NoAnswer(String),

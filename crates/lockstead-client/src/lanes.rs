@@ -171,10 +171,15 @@ impl Slot<'_> {
     /// Waits for the reply to this try, within the time limit of the try.
     pub(crate) async fn reply(mut self) -> BatchReply {
         let Some(reply) = &mut self.reply else { return BatchReply::SendAlone };
-        let Some(reply) = within(self.sending.time_max, reply).await else {
+        let mut replied = within(self.sending.queue_time_max, &mut *reply).await;
+        if replied.is_none() && self.sending.has_connected() {
+            replied = within(self.sending.answer_grace.saturating_sub(self.sending.sent_at().elapsed()), reply).await;
+        }
+        let Some(reply) = replied else {
             // Only after the try has left is it certain whether it was sent.
             self.leave();
-            return BatchReply::Failed(self.sending.timed_out());
+            let error = if self.sending.has_connected() { self.sending.timed_out() } else { SendError::HeldBack };
+            return BatchReply::Failed(error);
         };
         self.reply = None;
         match reply {

@@ -82,7 +82,8 @@ impl Transport<'_> {
                 BatchReply::Failed(error) => return Err(error),
                 BatchReply::SendAlone => {}
                 BatchReply::Turn(turn) => {
-                    let time_max = sending.time_max.saturating_sub(joined.elapsed()).min(ANSWER_GRACE);
+                    let time_left = sending.time_max.saturating_sub(joined.elapsed());
+                    let time_max = time_left.max(sending.answer_grace).min(ANSWER_GRACE);
                     let timed_out = || sending.timed_out_after(sending.time_max.min(ANSWER_GRACE));
                     let response = within(time_max, alone()).await.ok_or_else(timed_out)??;
                     if !response.status.is_server_error() {
@@ -104,6 +105,7 @@ impl Transport<'_> {
             Err(SendError::Misconfigured(why)) => Err(Failure::Misconfigured(why)),
             Err(SendError::NotSent(why) | SendError::NoAnswer(why)) => Err(Failure::NotSent(why)),
             Err(SendError::Closed) => Err(Failure::NotSent(self.why_closed())),
+            Err(error @ SendError::HeldBack) => Err(Failure::NotSent(error.to_string())),
         }
     }
 
@@ -159,6 +161,7 @@ impl Transport<'_> {
     async fn explain(self, endpoint: &Endpoint, error: SendError) -> Failure {
         match error {
             SendError::NotSent(why) => Failure::NotSent(why),
+            SendError::HeldBack => Failure::NoQuorum(error.to_string()),
             SendError::NoAnswer(why) | SendError::Broken(why) => Failure::Unknown(why),
             SendError::Misconfigured(why) => Failure::Misconfigured(why),
             SendError::Closed => Failure::Unknown(self.why_closed()),

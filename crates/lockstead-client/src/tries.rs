@@ -12,6 +12,8 @@
 //! 1. At most one first try for each node is open, and [`Pace::repeats_max`] repeats.
 //! 2. Only a repeat is closed to make room. So a slow node has the call's whole time to answer, unless the try goes
 //!    through a lane, which has its own time limit.
+//! 3. A request that was sent has [`Pace::answer_grace`] for its answer, unless another try decides. A node without a
+//!    leader needs most of that time to say that nothing was changed.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -25,7 +27,7 @@ use tokio::time::{Instant, sleep_until};
 use crate::backoff::{Backoff, at_least};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
-use crate::exchange::{ANSWER_GRACE, Connection, Response, Sending};
+use crate::exchange::{ANSWER_GRACE, Connection, Response, Sending, within};
 use crate::failures::{Failure, Failures};
 use crate::request::POLL_MAX;
 use crate::transport::{Plan, Transport};
@@ -43,7 +45,7 @@ pub(crate) enum Copies {
     Many,
     /// One for each node: the request is known to take long, and a second one would only be in its way.
     OnePerNode,
-    /// One: the request waits, and is closed at one node before it goes on at another. Of a grant that answered two
+    /// One: the request waits, and goes on at another node only once its wait is over. Of a grant that answered two
     /// connections, each would be taken for a repetition of the other, and none given back if both are lost.
     One,
     /// One, and none after it that may have taken effect: a second one could undo what was done since.
@@ -73,7 +75,7 @@ pub(crate) struct Tries<'a> {
     /// How long a client that has never reached a node goes on if all responses are not a node's.
     timeout: Duration,
     pace: Pace,
-    /// How many waits were closed without an answer.
+    /// How many waits were left without an answer.
     abandoned: u32,
     may_batch_renewal: bool,
     backoff: Backoff,
@@ -81,8 +83,8 @@ pub(crate) struct Tries<'a> {
     left_alone: Vec<(Endpoint, Instant)>,
     failures: Failures,
     open: Vec<Open<'a>>,
-    /// A try was closed because its call had an answer or was given up. It may have taken effect too.
-    has_left_copy: bool,
+    /// The polls whose answers are late. The call goes on as if they had failed, but it still hears them out.
+    late: Vec<Open<'a>>,
 }
 
 /// When tries begin and end while nobody answers.
@@ -107,8 +109,10 @@ struct Open<'a> {
     sending: Arc<Sending>,
     /// The router knows that the node is slow.
     is_reported: bool,
-    answer: BoxFuture<'a, Result<Answer, Failure>>,
+    answer: Answering<'a>,
 }
+
+type Answering<'a> = BoxFuture<'a, Result<Answer<'a>, Failure>>;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
@@ -118,9 +122,13 @@ enum Stage {
     RequestToNonNode,
 }
 
-enum Answer {
-    Greeted { is_node: bool },
+enum Answer<'a> {
+    Greeted {
+        is_node: bool,
+    },
     Decides(Response),
+    /// A poll is late, and this is the rest of its try.
+    Late(Answering<'a>),
 }
 
 /// The next try. A repeat has a new connection: one that was open while packets were lost may stay silent long after
@@ -157,7 +165,7 @@ impl<'a> Tries<'a> {
             left_alone: Vec::new(),
             failures: Failures::default(),
             open: Vec::new(),
-            has_left_copy: false,
+            late: Vec::new(),
         }
     }
 
@@ -211,13 +219,16 @@ impl<'a> Tries<'a> {
 
     /// Whether a try that has ended without a definite answer may have taken effect.
     pub(crate) fn outcome_was_unknown(&self) -> bool {
-        self.has_left_copy || self.failures.may_have_taken_effect()
+        self.failures.may_have_taken_effect()
     }
 
     /// Closes the open tries, and returns whether one of them may take effect.
     pub(crate) fn close(&mut self) -> bool {
-        let left_copy = self.open.drain(..).map(Open::close).fold(false, |any, left| any | left);
-        self.has_left_copy |= left_copy;
+        let tries = self.open.drain(..).chain(self.late.drain(..));
+        let left_copy = tries.map(Open::close).fold(false, |any, left| any | left);
+        if left_copy {
+            self.failures.note_closed_copy();
+        }
         left_copy
     }
 
@@ -230,7 +241,7 @@ impl<'a> Tries<'a> {
         let mut repeats_paused_until = self.started;
         loop {
             let next = self.next(paused_until, repeats_paused_until);
-            if next.is_none() && self.open.is_empty() {
+            if next.is_none() && self.open.is_empty() && self.late.is_empty() {
                 return Err(self.error());
             }
             tokio::select! {
@@ -242,6 +253,7 @@ impl<'a> Tries<'a> {
                         self.open.clear();
                         self.request(answered.endpoint, Connection::Pooled, stage, plan(self.elapsed()));
                     }
+                    Ok(Answer::Late(rest)) => self.go_on_without(Open { answer: rest, ..answered }),
                     Err(failure) => {
                         self.note(&answered, failure)?;
                         let until = Instant::now() + self.backoff.next_pause();
@@ -250,6 +262,13 @@ impl<'a> Tries<'a> {
                             repeats_paused_until = until;
                         }
                     }
+                },
+                (answered, answer) = first_answer(&mut self.late) => match answer {
+                    // The next poll answers instead. Closing it would cost the call its place in the queue.
+                    Ok(Answer::Decides(refusal)) if !refusal.status.is_success() && !self.open.is_empty() => {}
+                    Ok(Answer::Decides(response)) => return Ok(self.decided(response, answered)),
+                    Err(failure) => self.failures.note(self.transport.router, &answered.endpoint, failure),
+                    Ok(Answer::Greeted { .. } | Answer::Late(_)) => unreachable!("a late poll is sent, and is late once"),
                 },
                 Some(next) = due(next) => {
                     paused_until.get_or_insert_with(Instant::now);
@@ -281,7 +300,7 @@ impl<'a> Tries<'a> {
         let mut at = paused_until.max(open.last()?.asked + self.pace.repeat_after);
         let mut repeats = open.iter().filter(|open| open.is_repeat());
         if repeats.clone().count() >= self.pace.repeats_max {
-            at = at.max(repeats.next()?.asked + self.pace.repeat_age_min);
+            at = at.max(repeats.next()?.sending.sent_at() + self.pace.repeat_age_min);
         }
         let last_asked = |endpoint: &&Endpoint| open.iter().rposition(|open| open.endpoint == **endpoint);
         // A hint that is silent has to pass its check again.
@@ -326,7 +345,9 @@ impl<'a> Tries<'a> {
             (next.endpoint, next.connection) = (endpoint, Connection::Pooled);
         }
         if next.connection == Connection::New {
-            self.make_room();
+            if !self.make_room() {
+                return;
+            }
         } else {
             self.failures.warn_if_lasting(self.transport.router);
         }
@@ -346,15 +367,20 @@ impl<'a> Tries<'a> {
         self.request(next.endpoint, next.connection, Stage::Request, plan(self.elapsed()));
     }
 
-    /// Prepares for a repeat.
-    fn make_room(&mut self) {
-        self.pace.repeat_after = (self.pace.repeat_after * 2).min(self.pace.repeat_after_max);
+    /// Prepares for a repeat. Returns `false` if that has to wait, because a lane has sent the oldest one meanwhile.
+    fn make_room(&mut self) -> bool {
         if self.open.iter().filter(|open| open.is_repeat()).count() >= self.pace.repeats_max
             && let Some(oldest) = self.open.iter().position(Open::is_repeat)
-            && self.open.remove(oldest).close()
         {
-            self.failures.note_closed_copy();
+            if self.open[oldest].sending.sent_at().elapsed() < self.pace.repeat_age_min {
+                return false;
+            }
+            if self.open.remove(oldest).close() {
+                self.failures.note_closed_copy();
+            }
         }
+        self.pace.repeat_after = (self.pace.repeat_after * 2).min(self.pace.repeat_after_max);
+        true
     }
 
     fn greeting(&self, endpoint: Endpoint, connection: Connection) -> Open<'a> {
@@ -374,13 +400,16 @@ impl<'a> Tries<'a> {
             self.copies = Copies::Many;
         }
         let (waits, abandoned) = (self.copies == Copies::One, self.abandoned);
-        let (mut time_max, is_watched) = (self.time_for(plan.wait), waits && plan.wait > POLL_MAX);
-        if waits && !is_watched {
-            time_max = time_max.min(plan.wait + self.transport.patience(&endpoint, abandoned));
+        let is_watched = waits && plan.wait > POLL_MAX;
+        let late_after = (waits && !is_watched).then(|| plan.wait + self.transport.patience(&endpoint, abandoned));
+        let mut sending = Sending::new(connection, self.time_for(plan.wait));
+        if self.copies != Copies::Insist {
+            sending.queue_time_max = until(self.deadline);
+            sending.answer_grace = self.pace.answer_grace;
         }
-        let sending = Arc::new(Sending::new(connection, time_max));
+        let sending = Arc::new(sending);
         let (transport, to, how) = (self.transport, endpoint.clone(), Arc::clone(&sending));
-        let answer = Box::pin(async move {
+        let mut answer: Answering<'a> = Box::pin(async move {
             // Boxed, so that only calls that wait pay for its size.
             let silent = async { Box::pin(transport.until_silent(&to, abandoned)).await };
             tokio::select! {
@@ -391,13 +420,24 @@ impl<'a> Tries<'a> {
                 }
             }
         });
+        if let Some(late_after) = late_after.filter(|late_after| *late_after < sending.time_max) {
+            answer = Box::pin(unless_late(answer, late_after, Arc::clone(&sending)));
+        }
         self.open.push(Open { endpoint, asked: Instant::now(), stage, sending, is_reported: false, answer });
+    }
+
+    /// Makes way for the next try, because the connection of a late poll may be dead.
+    fn go_on_without(&mut self, poll: Open<'a>) {
+        self.abandoned = self.abandoned.saturating_add(1);
+        self.transport.exchange.forget_idle_connections(poll.asked);
+        self.transport.router.failed(&poll.endpoint);
+        self.failures.note_silence(self.transport.router, &poll.endpoint, poll.asked);
+        self.late.push(poll);
     }
 
     /// How long a request that waits for `wait` at the node may take.
     fn time_for(&self, wait: Duration) -> Duration {
         let grace = self.pace.answer_grace;
-        let until = |at: Option<Instant>| at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
         if self.has_one_copy() {
             // No other try can begin while this one is open.
             wait.saturating_add(grace).min(until(self.deadline.and_then(|deadline| deadline.checked_add(grace))))
@@ -411,7 +451,7 @@ impl<'a> Tries<'a> {
         self.backoff = Backoff::new();
         self.failures.reset();
         // A try that has not connected yet must not be polled: that would send it.
-        let sent = self.open.iter_mut().filter(|open| open.may_take_effect());
+        let sent = self.open.iter_mut().chain(&mut self.late).filter(|open| open.may_take_effect());
         let others = sent.filter_map(|open| match (&mut open.answer).now_or_never() {
             Some(Ok(Answer::Decides(response))) => Some(response),
             _ => None,
@@ -456,7 +496,13 @@ impl<'a> Tries<'a> {
             Copies::Once if self.failures.may_have_taken_effect() => true,
             _ => self.failures.show_wrong_endpoints(router, self.timeout),
         };
-        if is_hopeless { Err(self.error()) } else { Ok(()) }
+        if !is_hopeless {
+            return Ok(());
+        }
+        if !self.late.is_empty() {
+            self.failures.note_closed_copy();
+        }
+        Err(self.error())
     }
 
     fn note_silence(&mut self) {
@@ -497,8 +543,26 @@ impl Open<'_> {
     }
 }
 
+/// The time until a deadline, which may be never.
+pub(crate) fn until(at: Option<Instant>) -> Duration {
+    at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
+}
+
+/// Waits for the answer to a poll until that is late. A poll that has no connection by then is given up.
+async fn unless_late(
+    mut answer: Answering<'_>,
+    late_after: Duration,
+    sending: Arc<Sending>,
+) -> Result<Answer<'_>, Failure> {
+    match within(late_after, &mut answer).await {
+        Some(answer) => answer,
+        None if sending.has_connected() => Ok(Answer::Late(answer)),
+        None => Err(Failure::NotSent(sending.timed_out_after(late_after).to_string())),
+    }
+}
+
 /// Waits for the first try that ends, and takes it out.
-async fn first_answer<'a>(open: &mut Vec<Open<'a>>) -> (Open<'a>, Result<Answer, Failure>) {
+async fn first_answer<'a>(open: &mut Vec<Open<'a>>) -> (Open<'a>, Result<Answer<'a>, Failure>) {
     poll_fn(|context| {
         for at in 0..open.len() {
             if let Poll::Ready(answer) = open[at].answer.poll_unpin(context) {

@@ -352,7 +352,9 @@ impl Watch {
         let sending = Sending::new(Connection::Streaming, time_max);
         let response = match self.client.exchange.send(endpoint, call, None, &sending).await {
             Ok(response) => response,
-            Err(SendError::NotSent(why)) => return Ok(Err(Failure::NotSent(why))),
+            Err(error @ (SendError::NotSent(_) | SendError::HeldBack)) => {
+                return Ok(Err(Failure::NotSent(error.to_string())));
+            }
             Err(SendError::NoAnswer(why)) => {
                 let why = format!("it accepted the connection, but sent no events ({why}): {BUFFERING}");
                 return Ok(Err(Failure::Unknown(why)));

@@ -84,7 +84,7 @@ pub(crate) fn error_after(pause: Duration, status: u16, code: &str) -> Step {
     Step::SayAfter(pause, status, error_body(code))
 }
 
-fn error_body(code: &str) -> String {
+pub(crate) fn error_body(code: &str) -> String {
     format!(r#"{{"error":{{"code":"{code}","message":"m"}}}}"#)
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::batches::{BATCH, RELEASED, answers, operations, renewal};
-use crate::fake::{Asked, FakeNode, Step, error, say, until};
+use crate::fake::{Asked, FakeNode, Step, error, error_after, say, until};
 use crate::{GRANT, HELD, acquire, client_with};
 
 const FIRST_LIMIT: usize = 64;
@@ -167,6 +167,16 @@ async fn no_more_than_eight_requests_are_open_at_a_node() {
         () = until(|| node.hanging() >= REQUESTS_MAX) => assert_eq!(node.hanging(), REQUESTS_MAX),
     }
     assert_eq!(node.asked().iter().filter(|asked| asked.target != BATCH).count(), 2, "the first try, and the scout");
+}
+
+#[tokio::test]
+async fn tries_that_have_queued_in_a_lane_are_heard_out_at_a_node_without_a_leader() {
+    let node = FakeNode::start_with_rule(|_| error_after(Duration::from_secs(3), 503, "no_leader")).await;
+    let client = client_with(&[&node.endpoint], Duration::from_secs(5));
+    // 7 batches are sent at once, 7 after their answers, and the last one never.
+    for released in join_all((0..15 * 256).map(|_| client.release("l", "0"))).await {
+        assert!(matches!(released, Err(CallError::NoQuorum { .. })), "{released:?}");
+    }
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use lockstead_client::{
 use tokio::time::Instant;
 
 use crate::batches::RELEASED;
-use crate::fake::{FakeNode, Step, error, error_after, nobody, say, until};
+use crate::fake::{FakeNode, Step, error, error_after, error_body, nobody, say, until};
 use crate::{GRANT, HELD, acquire, client, client_with, promotion};
 
 /// A call that does not wait for the end of the silence, 6 s. It waits for 1 s of it.
@@ -113,6 +113,46 @@ async fn after_a_late_poll_no_idle_connection_is_used() {
     client.acquire(&request).await.unwrap();
     let connections: Vec<_> = node.asked().iter().map(|asked| asked.connection).collect();
     assert!(!connections[..3].contains(&connections[3]), "{connections:?}");
+}
+
+/// Makes a short wait at a node that is resumed once the call has gone on. After its `script` the node has no leader.
+async fn with_a_late_poll(script: Vec<Step>) -> Result<AcquireOutcome, CallError> {
+    let node = FakeNode::start(script.into_iter().chain(no_leaders()).collect()).await;
+    let client = client_with(&[&node.endpoint], Duration::from_secs(4));
+    let request = acquire(Wait::UpTo(Duration::from_millis(500)));
+    let (reply, ()) = tokio::join!(client.acquire(&request), async {
+        until(|| node.asked().len() > 1).await;
+        node.resume();
+    });
+    reply.map(|reply| reply.outcome)
+}
+
+fn no_leaders() -> impl Iterator<Item = Step> {
+    (0..200).map(|_| error(503, "no_leader"))
+}
+
+#[tokio::test]
+async fn a_late_poll_is_heard_out_while_its_call_goes_on() {
+    let slow_grant = Step::SayAfter(Duration::from_millis(500), 200, GRANT.to_owned());
+    let (refused, granted, silent, overtaken) = tokio::join!(
+        with_a_late_poll(vec![Step::SayOnceResumed(503, error_body("no_leader"))]),
+        with_a_late_poll(vec![Step::SayOnceResumed(200, GRANT.to_owned())]),
+        with_a_late_poll(vec![Step::Hang]),
+        with_a_late_poll(vec![Step::SayOnceResumed(409, HELD.to_owned()), slow_grant]),
+    );
+    assert!(matches!(overtaken, Ok(AcquireOutcome::Granted(_))), "a late refusal closes no try: {overtaken:?}");
+    assert!(matches!(refused, Err(CallError::NoQuorum { .. })), "{refused:?}");
+    assert!(matches!(granted, Ok(AcquireOutcome::Granted(_))), "{granted:?}");
+    assert!(matches!(silent, Err(CallError::OutcomeUnknown { .. })), "{silent:?}");
+}
+
+#[tokio::test]
+async fn a_copy_that_was_closed_for_an_earlier_answer_leaves_the_outcome_unknown() {
+    let silent = FakeNode::start([Step::Hang].into_iter().chain(no_leaders()).collect()).await;
+    let behind = FakeNode::start([error(409, "clock_ahead")].into_iter().chain(no_leaders()).collect()).await;
+    let client = client_with(&[&silent.endpoint, &behind.endpoint], Duration::from_secs(3));
+    let asked = client.acquire(&acquire(Wait::No)).await;
+    assert!(matches!(asked, Err(CallError::OutcomeUnknown { .. })), "{asked:?}");
 }
 
 #[tokio::test]
