@@ -8,6 +8,7 @@
 //!    may share the id.
 //! 2. A caller never learns an id that is cancelled, or the token of a grant that is. A cancel may arrive much later, and
 //!    would end a hold that the caller counts on by then.
+//! 3. For the same reason, a caller never gets a token that has a [`LateRelease`].
 
 use std::future::{Future, pending};
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use crate::batch_reply::{Kind, LateAnswers};
 use crate::client::{Client, post, read, refused, with_code};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
+use crate::late_releases::LateRelease;
 use crate::lease::Lease;
 use crate::leftovers::{Leftovers, grant_in};
 use crate::outcome::{AcquireOutcome, Granted, Held, Reply};
@@ -34,7 +36,7 @@ use crate::random;
 use crate::request::{Acquire, OLDER_WAIT_MAX, POLL_MAX};
 use crate::terms::AcquireTerms;
 use crate::transport::Plan;
-use crate::tries::{Copies, Decided, Tries};
+use crate::tries::{Copies, Decided, Tries, until};
 
 /// Who gets the token of a grant.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +45,9 @@ pub(crate) enum Taker {
     Guard,
     /// The caller, who may renew or release even such a grant.
     Caller,
+    /// The same, but it exits after the call, so it can't repeat a cancel until the nodes are back. After an unknown outcome
+    /// it gets the request id instead, with which its next run finds the grant.
+    Command,
 }
 
 /// An acquire under way. Dropping it cancels the acquire in the background, if that may have left anything.
@@ -55,6 +60,8 @@ struct Pending<'a> {
     keeps_place: bool,
     /// The grants that the caller has not got.
     grants: Vec<AcquireAnswer>,
+    /// The caller has chosen the request id or is told it, so it must not be cancelled.
+    is_callers_id: bool,
     /// Set once the request id is being cancelled.
     cancel: Option<JoinHandle<()>>,
 }
@@ -91,6 +98,7 @@ impl Client {
     ///
     /// If a try has no definite answer, or this call is dropped, the request is cancelled, so that it leaves no lock behind.
     /// With an [`Acquire::owner`] or an [`Acquire::request_id`] a grant is kept, because the same request gets it again.
+    /// If that is a hold whose release by this process has no answer, the call repeats the release and acquires again.
     ///
     /// # Errors
     /// [`CallError`]; an unknown outcome names a request id for the next call. Terms that don't go together are a
@@ -149,6 +157,7 @@ impl<'a> Pending<'a> {
             runtime: Handle::current(),
             keeps_place: false,
             grants: Vec::new(),
+            is_callers_id: request.request_id.is_some(),
             cancel: None,
         }
     }
@@ -161,6 +170,7 @@ impl<'a> Pending<'a> {
             if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = &mut reply {
                 self.hand_out(granted, taker).await?;
             } else {
+                self.is_callers_id |= taker == Taker::Command && matches!(reply, Err(CallError::OutcomeUnknown { .. }));
                 self.start_cancel(None, None);
                 self.until_cancelled(self.client.clean_up_time()).await;
             }
@@ -178,8 +188,18 @@ impl<'a> Pending<'a> {
         admitted.map_err(|TurnedAway| CallError::turned_away(self.client.router.last_failure()))?;
         tokio::select! {
             biased;
-            reply = self.send_polls() => reply,
+            reply = self.send_until_safe() => reply,
             never = ticket.send_heartbeats() => match never {},
+        }
+    }
+
+    /// Asks until the reply is not a grant that a late release could end. The request id stays the same: it is not cancelled
+    /// before the call ends, and then one cancel removes all its copies.
+    async fn send_until_safe(&mut self) -> Result<Reply<AcquireOutcome>, CallError> {
+        loop {
+            let reply = self.send_polls().await?;
+            let Some(release) = self.asking.late_release_of(&reply.outcome) else { return Ok(reply) };
+            Box::pin(release.repeat(self.client, until(self.tries.deadline()))).await?;
         }
     }
 
@@ -266,7 +286,8 @@ impl<'a> Pending<'a> {
     fn explain(&self, error: CallError) -> CallError {
         match error {
             CallError::OutcomeUnknown { last, .. } => {
-                let request_id = self.asking.request.request_id.clone().or_else(|| random::request_id().ok());
+                let real_id = self.is_callers_id.then(|| self.asking.request_id.to_owned());
+                let request_id = real_id.or_else(|| random::request_id().ok());
                 CallError::OutcomeUnknown { request_id, last }
             }
             CallError::BadRequest(refusal) => CallError::BadRequest(self.asking.terms.explain(refusal)),
@@ -283,7 +304,7 @@ impl<'a> Pending<'a> {
     fn start_cancel(&mut self, kept: Option<Fence>, ticket: Option<Arc<Ticket>>) {
         self.tries.close();
         let may_be_queued = self.cancel.is_none() && (self.keeps_place || self.tries.outcome_was_unknown());
-        if self.asking.request.request_id.is_some() || !may_be_queued && self.grants.is_empty() {
+        if self.is_callers_id || !may_be_queued && self.grants.is_empty() {
             return;
         }
         let leftovers = Leftovers {
@@ -332,6 +353,17 @@ impl Asking<'_> {
         body.continued = poll.is_continued;
         let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
         Plan { call, wait, kind: self.late.clone().filter(|_| wait.is_zero()).map(Kind::Acquire) }
+    }
+
+    /// Only an owner or the caller's request id brings back the token of an earlier call.
+    fn late_release_of(&self, outcome: &AcquireOutcome) -> Option<LateRelease> {
+        let AcquireOutcome::Granted(granted) = outcome else { return None };
+        if self.request.owner.is_none() && self.request.request_id.is_none() {
+            return None;
+        }
+        // The name in the grant is the only one of a pool that the hold has.
+        let names: Vec<_> = self.terms.also.iter().chain([&granted.answer.name]).collect();
+        LateRelease::of_hold(&names, &granted.token())
     }
 
     fn body(&self, wait: Duration, waited: Duration) -> AcquireRequest {

@@ -28,6 +28,7 @@ use crate::error::{CallError, Refusal};
 use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending};
 use crate::hold::Turns;
 use crate::lanes::Lanes;
+use crate::late_releases::Note;
 use crate::lease::Lease;
 use crate::outcome::{ReleaseOutcome, RenewOutcome, Renewed, Reply};
 use crate::process::Freeing;
@@ -144,7 +145,10 @@ impl Client {
     pub async fn release(&self, name: &str, token: impl Into<Secret>) -> Result<Reply<ReleaseOutcome>, CallError> {
         let token = token.into();
         let _freeing = Freeing::begin(name, token.clone());
-        self.release_with(name, token, None).await
+        let note = Note::of(name, &token, None);
+        let reply = self.release_with(name, token, None).await;
+        note.settle(&reply);
+        reply
     }
 
     /// Releases a grant that nobody will use.

@@ -14,6 +14,7 @@ use crate::client::{Client, renew_by};
 use crate::clock::Moment;
 use crate::error::{CallError, ReleaseError};
 use crate::keep::{KEEP_MIN, keep};
+use crate::late_releases::Note;
 use crate::outcome::{Granted, ReleaseOutcome, RenewOutcome, Reply};
 use crate::process::{Counted, RegisteredGuard};
 use crate::renewals::bytes_in_batch;
@@ -256,7 +257,11 @@ impl Hold {
             let _lost_in_any_case = self.release(FAILED).await;
             return Err(ReleaseError::NotHolder);
         }
+        let note = self.note_release(Some((JobResult::Done, None)));
         let reply = self.client().release_as_done(&self.name, self.token.into(), self.silence(), valid_for).await;
+        if let Some(note) = note {
+            note.settle(&reply);
+        }
         let error = match reply.map(|reply| self.outcome_of_release(&reply)) {
             Ok(ReleaseOutcome::Released) => return Ok(()),
             Ok(ReleaseOutcome::NotHolder) => ReleaseError::NotHolder,
@@ -280,7 +285,11 @@ impl Hold {
             return Err(ReleaseError::NotHolder);
         }
         let result = result.or(FAILED.filter(|_| is_lost && self.is_run));
+        let note = self.note_release(result);
         let reply = self.client().release_run(&self.name, &self.token.into(), result).await;
+        if let Some(note) = note {
+            note.settle(&reply);
+        }
         match reply.map(|reply| self.outcome_of_release(&reply)) {
             // After a lost answer, "not holder" counts as released. This guard may know better.
             Ok(ReleaseOutcome::Released) if self.standing().known_reason() != Some(&LostReason::NotHolder) => Ok(()),
@@ -291,6 +300,11 @@ impl Hold {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Notes a release, unless no later acquire can get this token.
+    fn note_release(&self, result: Option<(JobResult, Option<u8>)>) -> Option<Note> {
+        self.may_be_shared.then(|| Note::of(&self.name, &self.token.into(), result))
     }
 
     fn outcome_of_release(&self, reply: &Reply<ReleaseOutcome>) -> ReleaseOutcome {

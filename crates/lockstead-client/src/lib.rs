@@ -178,6 +178,7 @@ mod jobs;
 mod keep;
 mod keys;
 mod lanes;
+mod late_releases;
 mod lease;
 mod leftovers;
 mod limit;

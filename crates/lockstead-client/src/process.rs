@@ -24,6 +24,7 @@ use tokio::task;
 
 use crate::client::Client;
 use crate::clock::Moment;
+use crate::late_releases::Note;
 use crate::lease::Lease;
 use crate::request::Acquire;
 use crate::standing::{LostReason, Standing};
@@ -244,7 +245,8 @@ impl Counted {
         if let Release::Now(_releasing) = release
             && !lease.valid_for().is_zero()
         {
-            client.release_unused(&name, token).await;
+            let note = Note::of(&name, &token, None);
+            note.settle(&client.release_run(&name, &token, None).await);
         }
     }
 

@@ -4,11 +4,26 @@ use hyper::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::acquire::Taker;
 use crate::client::{Client, plan, post, read, refused};
 use crate::error::CallError;
-use crate::outcome::Reply;
+use crate::outcome::{AcquireOutcome, Reply};
+use crate::request::Acquire;
+use crate::terms::AcquireTerms;
 
 impl Client {
+    /// As [`Client::acquire_with_unless`], but an unknown outcome names the request id that was sent, and does not cancel it.
+    #[doc(hidden)]
+    pub async fn acquire_for_command(
+        &self,
+        request: &Acquire,
+        terms: &AcquireTerms,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+        terms.check(request)?;
+        self.acquire_or_withdraw(request, terms, Taker::Command, given_up).await
+    }
+
     /// Posts a change that is safe to repeat.
     #[doc(hidden)]
     pub async fn post_to<T: DeserializeOwned>(

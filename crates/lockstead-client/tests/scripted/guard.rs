@@ -120,7 +120,9 @@ async fn what_an_acquire_gets_is_what_a_renewal_and_a_release_take() {
     if crate::rerun::has_rerun_without_settings("guard::what_an_acquire_gets_is_what_a_renewal_and_a_release_take") {
         return;
     }
-    let node = granting(vec![say(200, RENEWAL)]).await;
+    // While this release is in flight, no other test's owner must get its token.
+    let grant = GRANT.replace("0e0f", "0e0e");
+    let node = FakeNode::start(vec![say(200, &grant), say(200, RENEWAL), say(200, RELEASED)]).await;
     let lock = Client::connect(&node.endpoint.to_string()).unwrap().lock("l");
     let granted = lock.acquire_as("me").await.unwrap();
     assert!(!lock.renew(granted.token()).await.unwrap().valid_for().is_zero());
