@@ -108,7 +108,7 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
     };
     let reply = reply.map_err(|error| print_refusal(error, &api)).map_err(|error| {
         let superseded = notes::superseded_line(terms.sequence, &error);
-        superseded.map_or_else(|| with_retry_advice(error, &request), |line| Failure::new(Exit::Busy, line))
+        superseded.map_or_else(|| with_retry_advice(error), |line| Failure::new(Exit::Busy, line))
     })?;
     match reply.granted(&request) {
         Ok(granted) => {
@@ -148,7 +148,7 @@ async fn unless_signal(
     };
     let answer = tokio::select! {
         biased;
-        answer = client.acquire_with_unless(request, terms, async { drop(interrupted().await) }) => answer.transpose(),
+        answer = client.acquire_for_command(request, terms, async { drop(interrupted().await) }) => answer.transpose(),
         () = too_late => None,
     };
     match answer {
@@ -157,16 +157,11 @@ async fn unless_signal(
     }
 }
 
-/// If the outcome is unknown, tells the user what became of a grant. Only a request id of the user's own is not cancelled.
-fn with_retry_advice(error: CallError, request: &Acquire) -> Failure {
-    if !matches!(error, CallError::OutcomeUnknown { .. }) {
-        return error.into();
-    }
-    let advice = if is_repeatable(request) {
-        "run the same command again to get the grant, if there was one"
-    } else {
-        "unless a node got the cancel, a grant stays until its TTL ends. With --request-id, a retry gets such a grant"
-    };
+/// If the outcome is unknown, tells the user how to find it out: a retry with the same request id returns the grant.
+/// Scripts read the id from this line.
+fn with_retry_advice(error: CallError) -> Failure {
+    let CallError::OutcomeUnknown { request_id: Some(request_id), .. } = &error else { return error.into() };
+    let advice = format!("run the same command with --request-id {request_id} to get the grant, if there was one");
     Failure::new(Exit::Unavailable, format!("{error}; {advice}"))
 }
 

@@ -12,7 +12,8 @@ use crate::harness::cluster::Cluster;
 use crate::harness::gather::{all, client, done};
 use crate::harness::node::Node;
 use crate::harness::ports::free_address;
-use crate::run::{lockstead, run};
+use crate::harness::proxy::{Mode, Proxy};
+use crate::run::{Ran, lockstead, run};
 
 #[test]
 fn a_cluster_that_is_not_there_is_exit_code_69_in_time() {
@@ -107,6 +108,13 @@ fn without_a_quorum_a_command_ends_in_what_the_node_says_and_not_in_doubt() {
         let args: Vec<String> = args.iter().map(ToString::to_string).collect();
         client(move || run(&alone, &args.iter().map(String::as_str).collect::<Vec<_>>()))
     });
+    // One wait is a single poll, and the other one is a row of them.
+    let waiters =
+        ["1s", "6s"].map(|wait| client(move || run(&alone, &["acquire", wait, "--wait", wait, "--timeout", "6s"])));
+    for ran in all(waiters.into()) {
+        let ran = ran.must_exit(69);
+        assert!(ran.stderr.contains("in time, and nothing was changed"), "{ran:?}");
+    }
     for ran in all(clients.into()) {
         let ran = ran.must_exit(69);
         let last = ran.stderr.lines().last().unwrap_or_default();
@@ -117,6 +125,62 @@ fn without_a_quorum_a_command_ends_in_what_the_node_says_and_not_in_doubt() {
     }
     // 2 s of waiting, 10 s of tries, and the last one heard out.
     assert!(begin.elapsed() <= secs(18) + noise(), "{:?}", begin.elapsed());
+}
+
+/// The request id that an acquire with an unknown outcome has printed.
+#[track_caller]
+fn id_to_retry_with(ran: Ran) -> String {
+    let ran = ran.must_exit(69);
+    assert_eq!(ran.stdout, "");
+    let (_, advice) = ran.stderr.split_once("run the same command with --request-id ").expect(&ran.stderr);
+    advice.split(' ').next().unwrap().to_owned()
+}
+
+#[test]
+fn after_an_unknown_outcome_the_printed_request_id_gets_the_grant() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let proxy = Proxy::to(api.address);
+    let deaf = [Api::at(proxy.address())];
+    // A cancel would still reach the node.
+    proxy.set(Mode::StallAnswers);
+    let commands: [(&str, &[&str]); 5] = [
+        ("one", &["one"]),
+        ("owned", &["owned", "--owner", "me"]),
+        ("chosen", &["chosen", "--request-id", "0123456789abcdef"]),
+        ("second", &["first", "--also", "second"]),
+        ("pool/1", &["--any-of", "pool/1,pool/2"]),
+    ];
+    let clients = commands.map(|(name, locks)| {
+        client(move || {
+            let mut args = [&["acquire", "--ttl", "5m", "--print", "json"], locks].concat();
+            let id = id_to_retry_with(run(&deaf, &[&args[..], &["--timeout", "1s"]].concat()));
+            let fences = eventually("it is granted", secs(10), || api.get(name).ok().filter(|seen| seen.status == 200))
+                .holder_fences();
+            if !args.contains(&id.as_str()) {
+                args.extend(["--request-id", &id]);
+            }
+            let grant: serde_json::Value = serde_json::from_str(run(&[api], &args).must_exit(0).only_line()).unwrap();
+            assert_eq!(fences, [grant["fence"].as_u64().unwrap()], "{name}");
+        })
+    });
+    all(clients.into());
+}
+
+#[test]
+fn after_a_wait_with_an_unknown_outcome_the_printed_request_id_gets_the_grant() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    let proxy = Proxy::to(apis[0].address);
+    let through = [Api::at(proxy.address())];
+    let token = run(&apis, &["acquire", "L", "--ttl", "5m"]).must_exit(0).only_line().to_owned();
+    let waiter = client(move || run(&through, &["acquire", "L", "--ttl", "5m", "--wait", "4s", "--timeout", "1s"]));
+    cluster.wait_until_waiting(1);
+    proxy.set(Mode::StallAnswers);
+    apis[0].release("L", &token).unwrap().must_be_ok();
+    let id = id_to_retry_with(done(waiter));
+    run(&apis, &["acquire", "L"]).must_exit(75);
+    run(&apis, &["acquire", "L", "--ttl", "5m", "--request-id", &id]).must_exit(0);
 }
 
 #[test]
