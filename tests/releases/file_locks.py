@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-"""Checks that the last release and this version exclude each other on a file lock, although only this one queues."""
+"""Checks that the last release and this version exclude each other on a file lock, and share its queue and last holder."""
 
 import argparse
 import json
 import subprocess
 import tempfile
+from itertools import product
 from pathlib import Path
 
 from nodes import PATIENCE, eventually, require
@@ -23,24 +24,25 @@ def check_order(old, new, folder):
     holder = start(folder, old, "sh", "-c", "echo; read line", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     holder.stdout.readline()
     jobs = []
-    for place in range(1, 7):
-        for program, label in (old, "old"), (new, str(place)):
-            jobs.append(start(folder, [*program, "--wait=1m"], "sh", "-c", JOB, label))
+    for place, program in enumerate([old, new, new, old, old, new], 1):
+        jobs.append(start(folder, [*program, "--wait=1m"], "sh", "-c", JOB, str(place)))
         eventually("the waiter is in the queue", lambda place=place: tickets(folder) == place)
     holder.communicate(b"\n", PATIENCE)
     require([job.wait(PATIENCE) for job in jobs] == [0] * len(jobs), "two jobs ran at once")
     labels, fences = zip(*map(str.split, (folder / "log").read_text().splitlines()), strict=True)
-    require([label for label in labels if label != "old"] == list("123456"), f"the order was {labels}")
+    require(list(labels) == list("123456"), f"the order was {labels}")
     require(list(fences) == sorted(set(fences), key=int), f"the fences did not rise: {fences}")
 
 
 def check_last_holder(old, new, folder):
-    steps = [(hold_and_release, new), (hold_to_the_end, old), (hold_to_the_end, new), (hold_to_the_end, old)]
-    for hold, program in steps:
-        hold(folder, program)
-        get = [new[0], "get", "a", "--json"]
+    last_fence = 0
+    for hold, (holder, reader) in product((hold_and_release, hold_to_the_end), ((old, new), (new, old))):
+        hold(folder, holder)
+        get = [*reader, "get", "a", "--json"]
         shown = subprocess.run(get, env=environment(folder), stdout=subprocess.PIPE, check=False).stdout
-        require(("last_holder" in json.loads(shown)) == (program is new), f"after {program}, get printed {shown}")
+        fence = json.loads(shown).get("last_holder", {}).get("fence", 0)
+        require(fence > last_fence, f"after {holder}, {reader} printed {shown}")
+        last_fence = fence
 
 
 def hold_to_the_end(folder, program):

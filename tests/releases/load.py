@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 from nodes import PATIENCE, eventually, require
 from stored import TTL_MS, Stored
 
-# All compete for one lock, because the job holds the other lock of the pool.
-CONTENDERS = [{"name": "contended"}, {"name": "contended"}, {"any_of": ["job", "contended"]}]
+# All compete for one lock, because the job holds the other lock of the pool. The second waits in polls.
+CONTENDERS = [{"name": "contended"}, {"name": "contended", "continued": True}, {"any_of": ["job", "contended"]}]
 
 
 class Load:
@@ -20,6 +20,7 @@ class Load:
     def __init__(self, nodes, binary):
         self.nodes, self.kept, self.fences = nodes, [], [0]
         self.ending, self.exclusive = threading.Event(), threading.Lock()
+        self.waits_ms: dict[int, int] = {}
         new_key = binary, "key", "new", "redisson", "--allow", "acquire:*"
         self.stored = Stored(nodes, nodes[0].output(*new_key).strip() if nodes[0].certificates else None)
         command = [binary, "exec", "job", "--ttl=15s", "--endpoints", ",".join(node.url for node in nodes), "--", "cat"]
@@ -93,16 +94,38 @@ class Load:
 
         eventually("the contenders take turns", reached, PATIENCE)
 
+    def check_waits(self) -> None:
+        """Requires that the history has the contenders' waits, and that all nodes agree on them."""
+        for node in self.nodes:
+            for hold in node.ok("/v1/locks/history?name=contended&limit=20")["holds"]:
+                known_ms = self.waits_ms.setdefault(hold["fence"], hold["waited_ms"])
+                require(hold["waited_ms"] == known_ms, f"node {node.id} has another wait than {known_ms} ms: {hold}")
+        require(any(self.waits_ms.values()), "the history has no wait")
+
+    def extend(self, grant: dict[str, object]) -> None:
+        """Triples a TTL by a renewal in a batch. The log has only a small record of that."""
+        renewal = {"name": grant["name"], "token": grant["token"], "ttl_ms": 3 * TTL_MS}
+
+        def is_renewed() -> bool:
+            _, batch = self.call("batch", operations=[{"renew": renewal}])
+            return batch["answers"][0]["status"] == 200
+
+        eventually(f"{grant['name']} is renewed", is_renewed, PATIENCE)
+
     def check(self):
         """Requires that the leader knows all that earlier leaders stored, and stores more."""
         self.until_granted(len(CONTENDERS))
         self.stored.add(random.choice(self.nodes))
         self.stored.check()
+        self.check_waits()
         require(self.check_job() == self.job_fence, "the job's lock has changed hands")
         listed = self.nodes[0].ok("/v1/locks/list?prefix=kept/")["locks"]
         found = {lock["name"]: [holder["fence"] for holder in lock["holders"]] for lock in listed}
         require(found == {grant["name"]: [grant["fence"]] for grant in self.kept}, f"locks were lost: {found}")
+        shortened = [lock["name"] for lock in listed if lock["holders"][0]["expires_in_ms"] <= TTL_MS]
+        require(not shortened, f"the renewals of {shortened} were lost")
         name = f"kept/{len(self.kept)}"
         wanted = {"any_of": ["kept/0", name]} if len(self.kept) % 2 else {"name": name, "owner": "keeper"}
         body = {"metadata": {"a": "b"}, "ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)}
         self.kept.append(self.nodes[0].ok("/v1/locks/acquire", wanted | body))
+        self.extend(self.kept[-1])

@@ -69,8 +69,10 @@ class Upgrade:
             self.old_command_line_shows(fences)
             first.output(self.old, "status")
             backup = json.loads(first.output(self.old, "backup", "save", first.folder / "backup", "--json"))
-            # One job is in `TERMS`, and two have failed under `exec`.
-            require(backup["jobs"] == len(load.stored.jobs) + 3, f"the backup lacks a job's record: {backup}")
+            # One job is in `TERMS`, one has missed a period, and two have failed under `exec`.
+            require(backup["jobs"] == len(load.stored.jobs) + 4, f"the backup lacks a job's record: {backup}")
+            notes = len(load.stored.pauses), len(load.stored.sequences)
+            require((backup["pauses"], backup["sequences"]) == notes, f"the backup lacks notes on locks: {backup}")
             self.old_command_line_takes_a_pause()
             load.until_job_renews()
             for grant in load.kept:
