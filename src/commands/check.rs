@@ -48,6 +48,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
             }
             // A holder that is no Lockstead has the fence 0, which is no token.
             Backend::Files(files) => {
+                file_locks::warn_if_missing(&files);
                 file_locks::hold(&files, name)?.is_some_and(|hold| hold.fence == *fence && *fence > 0)
             }
         };

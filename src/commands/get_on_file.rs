@@ -12,6 +12,7 @@ use crate::output::{Exit, Failure, quoted, say};
 use crate::runtime::{print_json, print_text};
 
 pub(super) async fn print_as_text(files: &Files, name: &str) -> Result<Exit, Failure> {
+    file_locks::warn_if_missing(files);
     if let Some(hold) = file_locks::hold(files, name)? {
         print_text(&format!("{}\n  {}{}", quoted(name), file_locks::held_line(&hold), operation(files, &hold))).await?;
         return Ok(Exit::Done);
@@ -32,6 +33,7 @@ pub(super) async fn print_as_text(files: &Files, name: &str) -> Result<Exit, Fai
 }
 
 pub(super) async fn print_as_json(files: &Files, name: &str) -> Result<Exit, Failure> {
+    file_locks::warn_if_missing(files);
     if let Some(hold) = file_locks::hold(files, name)? {
         let holders = vec![with_fields(file_locks::holder_body(&hold), &hold)];
         print_json(&GetAnswer { name: name.to_owned(), holders, waiters: Vec::new(), stale: false }).await?;

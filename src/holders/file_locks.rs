@@ -9,7 +9,7 @@ use lockstead_core::Fence;
 use lockstead_flock::{Hold, LockDir, NAME_BYTES_MAX};
 
 use crate::options::Files;
-use crate::output::{Failure, escaped};
+use crate::output::{Failure, escaped, say};
 use crate::system::mark::{self, HOLDER_NAME};
 use crate::system::processes::{Process, named};
 
@@ -72,7 +72,9 @@ pub(crate) fn body(hold: &Hold, pid: u32) -> HolderBody {
 /// The hold of a lock, if it has one.
 pub(crate) fn hold(files: &Files, name: &str) -> Result<Option<Hold>, Failure> {
     match files {
-        Files::InDirectory(directory) => open(directory)?.inspect(name).map_err(unusable),
+        Files::InDirectory(directory) => {
+            open(directory)?.map_or(Ok(None), |locks| locks.inspect(name)).map_err(unusable)
+        }
         Files::AtPath => lockstead_flock::inspect(path(name)?).map_err(unusable),
     }
 }
@@ -81,22 +83,31 @@ pub(crate) fn hold(files: &Files, name: &str) -> Result<Option<Hold>, Failure> {
 pub(crate) fn last_hold(files: &Files, name: &str) -> Result<Option<Hold>, Failure> {
     match files {
         Files::InDirectory(directory) => {
-            let path = open(directory)?.lock_path(name).map_err(unusable)?;
+            let Some(locks) = open(directory)? else { return Ok(None) };
+            let path = locks.lock_path(name).map_err(unusable)?;
             Ok(lockstead_flock::last_hold(path).ok().flatten())
         }
         Files::AtPath => lockstead_flock::last_hold(path(name)?).map_err(unusable),
     }
 }
 
-/// Opens the lock directory. A read must not create it, because it would belong to the wrong user.
-pub(crate) fn open(directory: &Path) -> Result<LockDir, Failure> {
-    if !directory.try_exists().unwrap_or(true) {
-        let directory = directory.display();
-        return Err(unusable(format!(
-            "the lock directory {directory} does not exist: check --endpoints. The first `lockstead exec` creates it"
-        )));
+/// Opens the lock directory if it exists. A read must not create it, because it would belong to the wrong user.
+pub(crate) fn open(directory: &Path) -> Result<Option<LockDir>, Failure> {
+    if is_missing(directory) { Ok(None) } else { LockDir::open(directory).map(Some).map_err(unusable) }
+}
+
+/// Warns that the lock directory is missing. That is normal under `/run` after a boot, but it may be a typing mistake.
+pub(crate) fn warn_if_missing(files: &Files) {
+    if let Files::InDirectory(directory) = files
+        && is_missing(directory)
+    {
+        let advice = "Check --endpoints. The first `lockstead exec` creates it";
+        say(&format!("warning: the lock directory {} does not exist. {advice}", directory.display()));
     }
-    LockDir::open(directory).map_err(unusable)
+}
+
+fn is_missing(directory: &Path) -> bool {
+    !directory.try_exists().unwrap_or(true)
 }
 
 /// The path that `--file` makes of a lock's name.
@@ -105,7 +116,7 @@ pub(crate) fn path(name: &str) -> Result<&Path, Failure> {
         return Err(Failure::usage(format!("--file needs a path of 1 to {NAME_BYTES_MAX} bytes, not {}", name.len())));
     }
     let directory = Files::AtPath.directory_of(name);
-    if !directory.try_exists().unwrap_or(true) {
+    if is_missing(directory) {
         let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
         return Err(unusable(format!("the directory {} of --file does not exist", directory.display())));
     }

@@ -82,13 +82,30 @@ fn get_shows_the_owner_while_it_holds_the_lock_and_afterwards() {
 }
 
 #[test]
+fn a_missing_lock_directory_has_no_held_lock_and_gets_one_warning() {
+    let home = TempDir::new().unwrap();
+    for (line, code, stdout) in [
+        ("get a", 1, ""),
+        ("get a --json", 1, r#"{"error":{"code":"not_held","message":"\"a\" is not held"}}"#),
+        ("list", 0, "no lock is held"),
+        ("list --json", 0, r#"{"locks":[],"next":null}"#),
+        ("check a 1", 76, ""),
+        ("check a 1 --json", 76, r#"{"current":false}"#),
+    ] {
+        let ran = run_in(&home, &format!("lockstead {line} --endpoints file://$PWD/run/app")).must_exit(code);
+        assert_eq!(ran.stdout.trim_end(), stdout, "{line}");
+        assert_eq!(ran.stderr.matches("run/app does not exist").count(), 1, "{line}: {ran:?}");
+    }
+    assert!(!home.path().join("run").exists());
+    let first = "export LOCKSTEAD_ENDPOINTS=file://$PWD/run/app; lockstead exec a -- true && lockstead list";
+    assert_eq!(run_in(&home, first).must_exit(0).stderr, "");
+}
+
+#[test]
 fn a_wrong_path_is_an_error_that_names_its_cause_and_creates_nothing() {
     let home = TempDir::new().unwrap();
     std::os::unix::fs::symlink("elsewhere", home.path().join("link")).unwrap();
     for (line, expected) in [
-        ("get a --endpoints file://$PWD/typo", "typo does not exist"),
-        ("list --json --endpoints file://$PWD/typo", "typo does not exist"),
-        ("check a 1 --endpoints file://$PWD/typo", "typo does not exist"),
         ("get --file typo/lock", "typo of --file does not exist"),
         (r"exec --file $'ty\epo/lock' true", r"ty\u{1b}po of --file does not exist"),
         ("get --file link", "it is a symlink"),

@@ -27,14 +27,13 @@ pub struct Hold {
 }
 
 impl LockDir {
-    /// The hold of the lock `name`, if there is one.
+    /// The hold of the lock `name`, if there is one. There is none if the directory is gone.
     ///
     /// It takes a shared `flock` for an instant. [`LockDir::acquire`] waits that out; `flock -n` may be refused.
     ///
     /// # Errors
-    /// [`LockDirError`], also if the directory is gone.
+    /// [`LockDirError`].
     pub fn inspect(&self, name: &str) -> Result<Option<Hold>, LockDirError> {
-        fs::metadata(self.path()).map_err(|source| LockDirError::Io { path: self.path().to_owned(), source })?;
         hold_of(&self.lock_path(name)?, name.to_owned())
     }
 

@@ -3,7 +3,6 @@
 mod terminal;
 
 use std::collections::HashMap;
-use std::path::Path;
 
 use clap::Args;
 use lockstead_client::api::{HeldLock, HolderBody, ListAnswer, ListedLock, LockPage};
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::holders::queues::Queues;
 use crate::holders::{file_locks, labels, notes, sharing};
-use crate::options::{Backend, BackendArgs, PrefixArgs, client, hint_at_prefix};
+use crate::options::{Backend, BackendArgs, Files, PrefixArgs, client, hint_at_prefix};
 use crate::output::{Exit, Failure, Reader, Screen, Tone, escaped, fitted, quoted, say};
 use crate::runtime::{block_on, print, print_json, until_signal};
 
@@ -56,7 +55,7 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
             Backend::Files(_) if !args.labels.is_empty() => {
                 return Err(Failure::usage("--label needs a cluster: a file lock keeps its labels as one text"));
             }
-            Backend::Files(files) => return list_on_file(files.directory_of(prefix), prefix, args.json).await,
+            Backend::Files(files) => return list_on_file(&files, prefix, args.json).await,
         };
         let pages = until_signal(list(&client, args)).await?;
         if pages.iter().all(|page| page.outcome.locks.is_empty()) {
@@ -123,8 +122,10 @@ fn none_is_held(args: &ListArgs) -> String {
     }
 }
 
-async fn list_on_file(directory: &Path, prefix: &str, json: bool) -> Result<Exit, Failure> {
-    let mut holds = file_locks::open(directory)?.holds().map_err(Failure::usage)?;
+async fn list_on_file(files: &Files, prefix: &str, json: bool) -> Result<Exit, Failure> {
+    file_locks::warn_if_missing(files);
+    let locks = file_locks::open(files.directory_of(prefix))?;
+    let mut holds = locks.map_or(Ok(Vec::new()), |locks| locks.holds()).map_err(Failure::usage)?;
     holds.retain(|hold| hold.name.starts_with(prefix));
     if holds.is_empty() {
         hint_at_prefix(prefix);

@@ -106,6 +106,14 @@ fn a_symlink_or_a_second_name_planted_in_the_directory_is_refused() {
 }
 
 #[test]
+fn no_lock_is_held_in_a_directory_that_is_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let locks = LockDir::open(dir.path().join("locks")).unwrap();
+    fs::remove_dir(locks.path()).unwrap();
+    assert_eq!(locks.inspect("x").unwrap(), None);
+}
+
+#[test]
 fn a_directory_that_is_a_symlink_or_a_file_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let real = LockDir::open(dir.path().join("real")).unwrap();
