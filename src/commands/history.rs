@@ -11,7 +11,7 @@ use lockstead_server::timetable::parse_time;
 use serde_json::Value;
 
 use crate::holders::labels::{self, end_reason, result_text};
-use crate::options::{ApiArgs, client, duration, hint_at_name, hint_at_prefix};
+use crate::options::{ApiArgs, client, duration, hint_at_name, hint_at_prefix, say_filtered};
 use crate::output::{
     Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, fitted, in_seconds, listing, quoted, table,
 };
@@ -75,6 +75,9 @@ pub(crate) fn run(args: &HistoryArgs) -> Result<Exit, Failure> {
             (Some(name), _) if history.holds.is_empty() => hint_at_name(name, "history"),
             (_, Some(prefix)) if history.holds.is_empty() => hint_at_prefix(prefix),
             _ => {}
+        }
+        if history.filtered {
+            say_filtered();
         }
         let text = if args.api.json { json } else { past_holds(args, &history).into_bytes() };
         print(&text).await.map(|()| Exit::Done)

@@ -2,14 +2,14 @@
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, Subcommand};
-use lockstead_client::api::{HeldLock, RESET_SEQUENCE_PATH, ResetSequenceBody, SequenceBody};
+use lockstead_client::api::{LockPage, RESET_SEQUENCE_PATH, ResetSequenceBody, SequenceBody};
 use lockstead_client::{Client, Freshness};
 use serde_json::json;
 
 use super::pause::change;
 use crate::holders::labels;
 use crate::holders::notes::{Notes, locks_with, sequence_line};
-use crate::options::{ApiArgs, PrefixArgs, client, hint_at_name, hint_at_prefix};
+use crate::options::{ApiArgs, PrefixArgs, client, hint_at_name, hint_at_prefix, say_filtered};
 use crate::output::{
     Cell, Column, Exit, Failure, Reader, Screen, ago, escaped, in_seconds, listing, quoted, say, table,
 };
@@ -65,10 +65,11 @@ pub(crate) fn run(command: SequenceCommand) -> Result<Exit, Failure> {
 }
 
 async fn list(ListArgs { prefix, api }: &ListArgs) -> Result<Exit, Failure> {
-    let locks = with_prefix(&client(&api.nodes)?, api, prefix.as_str()).await?;
+    let LockPage { locks, filtered, .. } = with_prefix(&client(&api.nodes)?, api, prefix.as_str()).await?;
     let numbers = locks.iter().filter_map(|lock| Some((&lock.name, lock.sequence.as_ref()?)));
     let who = |last: &SequenceBody| labels::in_short(None, &last.metadata);
     match Screen::of_stdout() {
+        _ if api.json && filtered => print_json(&json!({"locks": locks, "next": null, "filtered": true})).await?,
         _ if api.json => print_json(&json!({"locks": locks, "next": null})).await?,
         _ if locks.is_empty() => print_text(&none_with(prefix.as_str())).await?,
         Some(screen) => {
@@ -95,7 +96,7 @@ async fn reset(ResetArgs { name, prefix, api }: &ResetArgs) -> Result<Exit, Fail
         let reply = ask(api, client.lock_state(name, Freshness::Linearizable)).await?;
         Notes::of(&reply).sequence.map(|last| (name.clone(), last)).into_iter().collect()
     } else {
-        let locks = with_prefix(&client, api, prefix.as_deref().unwrap_or_default()).await?;
+        let locks = with_prefix(&client, api, prefix.as_deref().unwrap_or_default()).await?.locks;
         locks.into_iter().filter_map(|lock| Some((lock.name, lock.sequence?))).collect()
     };
     if numbers.is_empty() {
@@ -120,12 +121,15 @@ async fn reset(ResetArgs { name, prefix, api }: &ResetArgs) -> Result<Exit, Fail
     Ok(exit)
 }
 
-async fn with_prefix(client: &Client, api: &ApiArgs, prefix: &str) -> Result<Vec<HeldLock>, Failure> {
-    let locks = ask(api, locks_with(client, "sequence", prefix, Freshness::Linearizable)).await?;
-    if locks.is_empty() {
+async fn with_prefix(client: &Client, api: &ApiArgs, prefix: &str) -> Result<LockPage, Failure> {
+    let page = ask(api, locks_with(client, "sequence", prefix, Freshness::Linearizable)).await?;
+    if page.locks.is_empty() {
         hint_at_prefix(prefix);
     }
-    Ok(locks)
+    if page.filtered {
+        say_filtered();
+    }
+    Ok(page)
 }
 
 fn none_with(prefix: &str) -> String {

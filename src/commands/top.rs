@@ -9,7 +9,7 @@ use lockstead_client::api::{TopAnswer, TopRow};
 use lockstead_core::insight::WINDOW_MS_MAX;
 use lockstead_core::units::in_words;
 
-use crate::options::{ApiArgs, PrefixArgs, client, duration, hint_at_prefix};
+use crate::options::{ApiArgs, PrefixArgs, client, duration, hint_at_prefix, say_filtered};
 use crate::output::{
     Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, in_seconds, listing, logging, say, table,
 };
@@ -79,6 +79,9 @@ pub(crate) fn run(args: &TopArgs) -> Result<Exit, Failure> {
         let mut top = reply.outcome;
         if top.locks.is_empty() {
             hint_at_prefix(prefix);
+        }
+        if top.filtered {
+            say_filtered();
         }
         for rows in [&mut top.locks, &mut top.prefixes] {
             rows.sort_by_key(|row| Reverse((args.sort.of(row), row.waited_ms, row.held_ms)));

@@ -6,7 +6,7 @@ use lockstead_core::units::in_words;
 use crate::holders::chains::{self, Account};
 use crate::holders::notes::pause_line;
 use crate::holders::queues::{Queue, Queues};
-use crate::options::{ApiArgs, client};
+use crate::options::{ApiArgs, client, say_filtered};
 use crate::output::{Cell, Column, Exit, Failure, Reader, Screen, Tone, counted, escaped, listing, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
 
@@ -30,6 +30,9 @@ pub(crate) fn run(args: &WaitingArgs) -> Result<Exit, Failure> {
     block_on(async {
         let reply = ask(&args.api, client(&args.api.nodes)?.waiting()).await?;
         let queues = Queues::of(&reply);
+        if queues.filtered {
+            say_filtered();
+        }
         match Screen::of_stdout() {
             _ if args.api.json => print(&reply.body).await?,
             _ if queues.waiting == 0 => print(b"nobody waits").await?,

@@ -1,6 +1,6 @@
 //! What a cluster knows of a lock apart from its holders: its pause and its sequence number.
 
-use lockstead_client::api::{HeldLock, LIST_PATH, LISTED_MAX, LockPage, LockState, PauseBody, Refusal, SequenceBody};
+use lockstead_client::api::{LIST_PATH, LISTED_MAX, LockPage, LockState, PauseBody, Refusal, SequenceBody};
 use lockstead_client::{CallError, Client, Freshness, Reply};
 
 use super::labels;
@@ -66,8 +66,9 @@ pub(crate) async fn locks_with(
     has: &str,
     prefix: &str,
     freshness: Freshness,
-) -> Result<Vec<HeldLock>, CallError> {
-    let (mut locks, mut after, limit) = (Vec::new(), Some(String::new()), LISTED_MAX.to_string());
+) -> Result<LockPage, CallError> {
+    let mut all = LockPage::new(Vec::new(), false);
+    let (mut after, limit) = (Some(String::new()), LISTED_MAX.to_string());
     while let Some(last) = &after {
         let mut query = vec![("has", has), ("prefix", prefix), ("after", last), ("limit", &limit)];
         query.extend((freshness == Freshness::Stale).then_some(("consistency", "stale")));
@@ -76,8 +77,9 @@ pub(crate) async fn locks_with(
             Err(CallError::BadRequest(refusal)) if refusal.body.error.field.as_deref() == Some("has") => break,
             reply => reply?.outcome,
         };
-        locks.extend(page.locks);
+        all.locks.extend(page.locks);
+        all.filtered |= page.filtered;
         after = page.next;
     }
-    Ok(locks)
+    Ok(all)
 }

@@ -15,6 +15,8 @@ pub(crate) struct Queues {
     pub(crate) possible_deadlocks: u64,
     /// Possible deadlocks first, and locks with only standbys last.
     pub(crate) locks: Vec<Queue>,
+    /// Whether the API key may read only some locks.
+    pub(crate) filtered: bool,
 }
 
 /// A lock that is waited for.

@@ -21,6 +21,6 @@ pub(crate) use cluster::{ApiArgs, Nodes, client};
 pub(crate) use endpoints::member_address;
 pub(crate) use files::{FileArgs, Files};
 pub(crate) use leading::move_behind_command;
-pub(crate) use prefix::{PrefixArgs, hint_at_name, hint_at_prefix};
+pub(crate) use prefix::{PrefixArgs, hint_at_name, hint_at_prefix, say_filtered};
 pub(crate) use terms::TermsArgs;
 pub(crate) use token::find_token;

@@ -39,6 +39,11 @@ pub(crate) fn hint_at_name(name: &str, command: &str) {
     }
 }
 
+/// Says that a list is not complete. This goes to stderr, because scripts parse the list.
+pub(crate) fn say_filtered() {
+    say("this covers only the names that your API key may read. `lockstead whoami` shows them");
+}
+
 /// The part before the first `*`, which may be that of a regular expression's `/.*`.
 fn before_wildcard(text: &str) -> Option<&str> {
     let (start, _) = text.split_once('*')?;

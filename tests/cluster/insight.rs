@@ -128,11 +128,18 @@ fn a_team_sees_its_own_part_of_every_list_and_prometheus_only_the_metrics() {
         let text = read(&team, &format!("/v1/{path}")).must_be_ok().text.clone();
         let seen = ["billing", "deploy/shop", "salaries", "\"shared\"", "shared/"].map(|name| text.contains(name));
         assert_eq!(seen, [false, true, false, true, false], "{path}: {text}");
-        assert!(!read(&prometheus, &format!("/v1/{path}")).text.contains("deploy"));
+        assert!(text.contains(r#""filtered":true"#), "{path}: {text}");
+        read(&prometheus, &format!("/v1/{path}")).must_be(403, "forbidden");
     }
+    for path in ["locks/list", "locks/top", "locks/history", "jobs"] {
+        assert!(!read(&team, &format!("/v1/{path}?prefix=deploy/")).must_be_ok().text.contains("filtered"), "{path}");
+        read(&team, &format!("/v1/{path}?prefix=billing/")).must_be(403, "forbidden");
+        read(&prometheus, &format!("/v1/{path}?prefix=/")).must_be(403, "forbidden");
+    }
+    let of_a_lock = door.run(&["key", "new", "of-a-lock", "--allow", "acquire:/metrics"]);
+    read(&of_a_lock, "/v1/locks/list").must_be_ok();
     assert_eq!(read(&team, "/v1/locks/waiting").number("waiting"), 2);
     assert_eq!(read(&team, "/v1/locks/list?limit=1&after=deploy/shop").body["next"], Value::Null);
-    read(&team, "/v1/locks/list?prefix=billing/").must_be(403, "forbidden");
     assert_eq!([&team, &prometheus].map(|key| read(key, "/metrics").status), [403, 200]);
     read(&prometheus, "/v1/admin/backup").must_be(403, "forbidden");
 }

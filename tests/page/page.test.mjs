@@ -283,7 +283,7 @@ test("the page works behind a proxy with a path prefix", async (t) => {
   );
 });
 
-// These two mostly wait, and use different clusters. They come last, because one leaves a node down.
+// These mostly wait, and the last has a cluster of its own. They come last, because one leaves a node down.
 describe("losing a key or a node", { concurrency: true }, () => {
   test("with TLS, a key sees only its locks until it is revoked", async () => {
     const scopes = ["read:jobs/*", "read:jobs/b", "admin:deploy"].flatMap(
@@ -358,6 +358,17 @@ describe("losing a key or a node", { concurrency: true }, () => {
       await row(page, "Certificates", "This node", "Valid").waitFor();
     };
     await withPage(`${secure.url()}/ui`, use, /status of 401/);
+  });
+
+  test("a key that may read no lock is refused, and not told that all is well", async () => {
+    const scope = ["--allow", "read:/metrics"];
+    const key = await secure.cli("key", "new", "prometheus", ...scope);
+    const use = async (page) => {
+      await signIn(page, key);
+      await says(page, 'the key does not allow "read:*"');
+      assert.equal(await page.getByText("needs attention").count(), 0);
+    };
+    await withPage(`${secure.url()}/ui`, use, /status of 40[13]/);
   });
 
   test("the page outlives the leader, says when the quorum or its node is gone, and recovers", async () => {

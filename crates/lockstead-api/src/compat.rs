@@ -299,7 +299,7 @@ impl ListAnswer {
 }
 
 impl From<LockPage> for ListAnswer {
-    fn from(LockPage { locks, next }: LockPage) -> Self {
+    fn from(LockPage { locks, next, .. }: LockPage) -> Self {
         let listed = |HeldLock { name, held, .. }| ListedLock { name, holders: held.into_bodies() };
         Self { locks: locks.into_iter().map(listed).collect(), next }
     }

@@ -196,13 +196,16 @@ pub struct LockPage {
     pub locks: Vec<HeldLock>,
     /// Give this as `after` to get the next page; null after the last one.
     pub next: Option<String>,
+    /// True if your key may read only some of the names that you asked for. The others are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filtered: bool,
 }
 
 impl LockPage {
     /// A page of these locks.
     #[must_use]
     pub fn new(locks: Vec<HeldLock>, has_more: bool) -> Self {
-        Self { next: locks.last().filter(|_| has_more).map(|last| last.name.clone()), locks }
+        Self { next: locks.last().filter(|_| has_more).map(|last| last.name.clone()), locks, filtered: false }
     }
 }
 

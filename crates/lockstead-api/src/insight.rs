@@ -58,6 +58,9 @@ pub struct TopAnswer {
     pub locks: Vec<TopRow>,
     /// The same for the prefixes that end with `/` or `:`.
     pub prefixes: Vec<TopRow>,
+    /// True if your key may read only some of the names that you asked for. The others are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filtered: bool,
 }
 
 /// The figures of a lock or a prefix.
@@ -89,6 +92,6 @@ impl From<Top> for TopAnswer {
             expiries,
         };
         let [locks, prefixes] = [locks, prefixes].map(|rows| rows.into_iter().map(row).collect());
-        Self { since: rfc3339(since), approximate: is_approximate, locks, prefixes }
+        Self { since: rfc3339(since), approximate: is_approximate, locks, prefixes, filtered: false }
     }
 }

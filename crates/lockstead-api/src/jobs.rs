@@ -215,6 +215,9 @@ pub struct JobPage {
     /// Only if `state` was given: how many jobs with the `prefix` are in each state, whatever `contains` and `after` are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counts: Option<JobCounts>,
+    /// True if your key may read only some of the names that you asked for. The others are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filtered: bool,
 }
 
 /// The state of a job. It is the first of these that applies.
@@ -267,7 +270,12 @@ impl JobPage {
     /// A page of these jobs.
     #[must_use]
     pub fn new(jobs: Vec<JobBody>, has_more: bool) -> Self {
-        Self { next: jobs.last().filter(|_| has_more).map(|last| last.name.clone()), jobs, counts: None }
+        Self {
+            next: jobs.last().filter(|_| has_more).map(|last| last.name.clone()),
+            jobs,
+            counts: None,
+            filtered: false,
+        }
     }
 }
 

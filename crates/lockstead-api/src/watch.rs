@@ -115,13 +115,16 @@ pub struct LockHistory {
     /// Give this as `after` to get the older holds; null if there are none.
     #[serde(default)]
     pub next: Option<String>,
+    /// True if your key may read only some of the names that you asked for. The others are left out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub filtered: bool,
 }
 
 impl LockHistory {
     /// The history of the lock `name`.
     #[must_use]
     pub fn new(name: &str, holds: Vec<PastHold>, has_more: bool, since: WallTime) -> Self {
-        Self { name: name.to_owned(), holds, has_more, since: rfc3339(since), next: None }
+        Self { name: name.to_owned(), holds, has_more, since: rfc3339(since), next: None, filtered: false }
     }
 }
 

@@ -32,12 +32,14 @@ export function mayAdminister(identity, name) {
 }
 
 /**
- * Whether the key may read any name that begins with `prefix`. The API refuses other prefixes.
+ * Whether the key may read any name that begins with `prefix`. The API refuses other prefixes. The scope for the
+ * metrics does not count.
  * @param {Identity} identity
  * @param {string} prefix
  */
 export function mayReadUnder(identity, prefix) {
-  return ranges(identity.allow).some(
+  const scopes = identity.allow.filter((scope) => scope !== "read:/metrics");
+  return ranges(scopes).some(
     (range) => contains(range, prefix) || range.name.startsWith(prefix),
   );
 }

@@ -12,7 +12,7 @@ use lockstead_core::units::in_words;
 use serde_json::{Value, json};
 
 use crate::holders::labels::result_text;
-use crate::options::{ApiArgs, PrefixArgs, client, duration, hint_at_name, hint_at_prefix, schedule};
+use crate::options::{ApiArgs, PrefixArgs, client, duration, hint_at_name, hint_at_prefix, say_filtered, schedule};
 use crate::output::{Exit, Failure, Screen, escaped, fitted, in_seconds, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
 
@@ -211,6 +211,7 @@ async fn list(args: &ListArgs) -> Result<Exit, Failure> {
     let (api, prefix) = (&args.read.api, args.prefix.as_str());
     let client = client(&api.nodes)?;
     let (mut jobs, mut raw, mut after) = (Vec::new(), Vec::new(), Some(String::new()));
+    let mut is_filtered = false;
     while let Some(last) = after {
         let page = ask(api, client.job_page(prefix, &last, args.read.overdue_after)).await?;
         if last.is_empty() && page.outcome.jobs.is_empty() {
@@ -221,9 +222,14 @@ async fn list(args: &ListArgs) -> Result<Exit, Failure> {
             raw.extend(page.into_iter().filter(|job| !args.overdue || job["overdue"] == true));
         }
         jobs.extend(page.outcome.jobs.into_iter().filter(|job| !args.overdue || job.overdue));
+        is_filtered |= page.outcome.filtered;
         after = page.outcome.next;
     }
+    if is_filtered {
+        say_filtered();
+    }
     let text = match &jobs[..] {
+        _ if api.json && is_filtered => json!({"jobs": raw, "next": null, "filtered": true}).to_string(),
         _ if api.json => json!({"jobs": raw, "next": null}).to_string(),
         [] if args.overdue => "no job is overdue".to_owned(),
         [] if prefix.is_empty() => "no scheduled job has run yet".to_owned(),
@@ -350,6 +356,9 @@ async fn forget_all(prefix: &str, api: &ApiArgs) -> Result<Exit, Failure> {
     let (mut forgotten, mut kept, mut after) = (0_u64, 0_u64, Some(String::new()));
     while let Some(last) = after {
         let page = ask(api, client.job_page(prefix, &last, None)).await?.outcome;
+        if last.is_empty() && page.filtered {
+            say_filtered();
+        }
         for job in page.jobs {
             match ask(api, client.forget_job(&job.name, job.last_start.fence.0)).await {
                 Ok(reply) if api.json => print(&reply.body).await?,

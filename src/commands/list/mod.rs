@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::holders::queues::Queues;
 use crate::holders::{file_locks, labels, notes, sharing};
-use crate::options::{Backend, BackendArgs, Files, PrefixArgs, client, hint_at_prefix};
+use crate::options::{Backend, BackendArgs, Files, PrefixArgs, client, hint_at_prefix, say_filtered};
 use crate::output::{Exit, Failure, Reader, Screen, Tone, escaped, fitted, quoted, say};
 use crate::runtime::{block_on, print, print_json, until_signal};
 
@@ -61,6 +61,9 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
         if pages.iter().all(|page| page.outcome.locks.is_empty()) {
             hint_at_prefix(prefix);
         }
+        if is_filtered(&pages) {
+            say_filtered();
+        }
         let paused = until_signal(paused_locks(&client, args)).await?;
         if args.json {
             return print(as_one_page(&pages, &paused).as_bytes()).await.map(|()| Exit::Done);
@@ -90,7 +93,7 @@ pub(crate) fn run(args: &ListArgs) -> Result<Exit, Failure> {
 async fn paused_locks(client: &Client, args: &ListArgs) -> Result<Vec<HeldLock>, CallError> {
     let freshness = if args.stale { Freshness::Stale } else { Freshness::Linearizable };
     if args.labels.is_empty() {
-        notes::locks_with(client, "pause", args.prefix.as_str(), freshness).await
+        notes::locks_with(client, "pause", args.prefix.as_str(), freshness).await.map(|page| page.locks)
     } else {
         Ok(Vec::new())
     }
@@ -175,7 +178,14 @@ fn as_one_page(pages: &[Reply<LockPage>], paused: &[HeldLock]) -> String {
     if !paused.is_empty() {
         page["paused"] = json!(paused);
     }
+    if is_filtered(pages) {
+        page["filtered"] = true.into();
+    }
     page.to_string()
+}
+
+fn is_filtered(pages: &[Reply<LockPage>]) -> bool {
+    pages.iter().any(|page| page.outcome.filtered)
 }
 
 fn since(lock: &HeldLock) -> &str {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{Consistency, ErrorBody, ErrorCode, REQUEST_GRACE_MS};
+use lockstead_core::events::Watched;
 use lockstead_core::jobs::RunResult;
 use lockstead_core::{Caller, Denied, HeldBy, Level, LockKey, Op, Outcome, Readable, Release, Table, Target, Verb};
 use lockstead_raft::Reply;
@@ -39,6 +40,8 @@ const HOLDERS_OPERATIONS_IN_FLIGHT_MAX: usize = 16_384;
 /// How many changes of the membership may be open at a node. They have no place in the waiting room, so that an operator
 /// can act while it is full.
 const CHANGES_MAX: usize = 32;
+/// The name in the scope `read:/metrics`.
+const METRICS_NAME: &str = "/metrics";
 
 /// The state of the HTTP server.
 pub(super) struct Shared<N> {
@@ -214,8 +217,24 @@ impl<N: Locks> Shared<N> {
             Consistency::Linearizable => self.node.read(|_| (), READ_TIME_MAX).await?,
             Consistency::Stale => self.check_in_touch(by)?,
         }
+        Ok(self.readable_here(by, prefix)?)
+    }
+
+    /// The locks that the caller may read, by this node's own table. It refuses a prefix under which the caller may read
+    /// nothing, because an empty list would look like an answer.
+    pub(super) fn readable_here(&self, by: &Caller, prefix: &str) -> Result<Readable, ErrorBody> {
         let readable = self.gate.readable(by)?;
-        Ok(check_some_part(&readable, prefix).map(|()| readable)?)
+        // The scope for the metrics has the form of one for a lock. It means that lock only if it allows more than reading.
+        let is_only_metrics = |part: &Watched| {
+            matches!(part, Watched::Name(name) if name.as_str() == METRICS_NAME)
+                && self.gate.check_locally(by, Verb::Acquire, Target::Lock(METRICS_NAME)).is_err()
+        };
+        if readable.parts_of(prefix).iter().all(is_only_metrics) {
+            // A key that may read no lock at all is not advised to ask for another prefix.
+            let target = if prefix.is_empty() { Target::Cluster } else { Target::Prefix(prefix) };
+            return Err(ErrorBody::denied(Denied::Lacks(Verb::Read), target));
+        }
+        Ok(readable)
     }
 
     fn check_in_touch(&self, by: &Caller) -> Result<(), ErrorBody> {
@@ -234,10 +253,8 @@ impl<N: Locks> Shared<N> {
     }
 }
 
-/// Refuses a prefix under which the caller may read nothing, because an empty list would look like an answer.
-pub(super) fn check_some_part(readable: &Readable, prefix: &str) -> Result<(), ErrorBody> {
-    if readable.parts_of(prefix).is_empty() {
-        return Err(ErrorBody::denied(Denied::Lacks(Verb::Read), Target::Prefix(prefix)));
-    }
-    Ok(())
+/// Whether a list of this prefix leaves out names that the caller may not read. That depends on the scopes alone, so it
+/// doesn't reveal whether such locks exist.
+pub(super) fn is_filtered(readable: &Readable, prefix: &str) -> bool {
+    !readable.has(Target::Prefix(prefix))
 }

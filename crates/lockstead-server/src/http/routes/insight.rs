@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::http::access::Need;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
-use crate::http::state::{Shared, check_some_part};
+use crate::http::state::{Shared, is_filtered};
 use crate::node::{Locks, Node, READ_TIME_MAX};
 
 /// A node asks the leader this many questions of each route at a time.
@@ -87,6 +87,9 @@ struct Queues {
     /// The locks: possible deadlocks first, those with only standbys last, and else the longest wait first. If there are
     /// more than `limit`, half of these have the longest waits, and the others the longest queues.
     locks: Vec<Queue>,
+    /// True if your key may read only some locks. The others are left out, also of the counts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    filtered: bool,
 }
 
 /// A lock that is waited for.
@@ -116,7 +119,15 @@ impl Queues {
                 paused: pause_of(&lock),
             };
         let (locks_waited_for, locks) = (locks, shown.into_iter().map(queue).collect());
-        Self { waiting: requests, standbys, locks_waited_for, longest_wait_ms, possible_deadlocks: cycles, locks }
+        Self {
+            waiting: requests,
+            standbys,
+            locks_waited_for,
+            longest_wait_ms,
+            possible_deadlocks: cycles,
+            locks,
+            filtered: false,
+        }
     }
 }
 
@@ -127,12 +138,15 @@ async fn waiting<N: Locks>(
     request: Request,
 ) -> HttpResult {
     let query = WaitingQuery::parse(request.uri().query().unwrap_or_default())?;
-    let ask = QueuesAsk { readable: shared.gate.readable(&by)?, lock: None, shown_max: query.limit };
+    let readable = shared.readable_here(&by, "")?;
+    let filtered = is_filtered(&readable, "");
+    let ask = QueuesAsk { readable, lock: None, shown_max: query.limit };
     let (_permit, time_left) = take_turn(&permits).await?;
     let pause_of = |lock: &LockKey| {
         shared.node.read_now(|table| table.notes().get(lock)?.pause.as_ref().map(PauseBody::from)).ok().flatten()
     };
-    Ok(response::ok(&Queues::new(shared.node.queues(ask, time_left).await?, pause_of)))
+    let queues = Queues::new(shared.node.queues(ask, time_left).await?, pause_of);
+    Ok(response::ok(&Queues { filtered, ..queues }))
 }
 
 async fn top<N: Locks>(
@@ -142,12 +156,14 @@ async fn top<N: Locks>(
     request: Request,
 ) -> HttpResult {
     let TopQuery { prefix, window_ms, limit, .. } = TopQuery::parse(request.uri().query().unwrap_or_default())?;
-    let readable = shared.gate.readable(&by)?;
-    check_some_part(&readable, &prefix)?;
+    let readable = shared.readable_here(&by, &prefix)?;
+    let filtered = is_filtered(&readable, &prefix);
     let (_permit, time_left) = take_turn(&permits).await?;
     let top = shared.node.top(TopAsk { readable, prefix, window_ms, count: limit }, time_left).await?;
     let too_old = || Refusal::new(NewerCode::NeedsUpgrade, "the leader is too old to keep these figures: upgrade it");
-    Ok(response::ok(&TopAnswer::from(top.ok_or_else(too_old)?)))
+    let mut answer = TopAnswer::from(top.ok_or_else(too_old)?);
+    answer.filtered = filtered;
+    Ok(response::ok(&answer))
 }
 
 /// Waits for a permit, and returns it with the time that is left for the read.

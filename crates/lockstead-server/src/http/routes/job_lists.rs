@@ -19,7 +19,7 @@ use crate::http::access::Need;
 use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
-use crate::http::state::Shared;
+use crate::http::state::{Shared, is_filtered};
 use crate::jobs::timetable::Timetable;
 use crate::node::{Locks, Node};
 use crate::refused::Refused;
@@ -124,6 +124,7 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
         let bodies = copied.iter().zip(times).map(|(job, times)| job.body(times));
         let mut page = JobPage::new(bodies.collect(), copied.len() > limit);
         page.counts = counts;
+        page.filtered = is_filtered(&readable, &query.page.prefix);
         Ok(response::ok(&page))
     };
     shared.pager.page(&by, make).await

@@ -17,7 +17,7 @@ use crate::http::access::Need;
 use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
-use crate::http::state::Shared;
+use crate::http::state::{Shared, is_filtered};
 use crate::node::{Locks, Node};
 use crate::notes;
 use crate::pager::PAGE_BYTES;
@@ -61,7 +61,8 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>, holder: &Value) {
 /// Lists locks. The page is copied first, so that the table is not locked during the encoding.
 async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Caller>, request: Request) -> HttpResult {
     let (query, options) = ListQuery::parse_with_options(request.uri().query().unwrap_or_default())?;
-    let parts = shared.readable_under(options.consistency, &by, &query.prefix).await?.parts_of(&query.prefix);
+    let readable = shared.readable_under(options.consistency, &by, &query.prefix).await?;
+    let parts = readable.parts_of(&query.prefix);
     let make = || {
         let (copied, next) = shared.node.read_now(|table| {
             let may_read = table.keys().readable_by(&by, shared.node.cluster_time());
@@ -75,6 +76,7 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
         });
         let mut page = LockPage::new(locks.collect(), false);
         page.next = next;
+        page.filtered = is_filtered(&readable, &query.prefix);
         Ok(response::ok(&page))
     };
     shared.pager.page(&by, make).await

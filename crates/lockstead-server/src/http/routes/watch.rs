@@ -23,7 +23,7 @@ use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::scheduled::time_of_field;
-use crate::http::state::Shared;
+use crate::http::state::{Shared, is_filtered};
 use crate::http::streams::{EVENT_STREAM, Watcher};
 use crate::net::Sender;
 use crate::node::Node;
@@ -136,5 +136,6 @@ fn history_page<N: Node>(
     let has_more = holds.len() < found.len();
     let mut history = LockHistory::new(asked, holds, has_more, complete_since);
     history.next = last.filter(|_| has_more).map(|at| format!("{}.{}", at.index, at.step));
+    history.filtered = is_filtered(readable, asked);
     Ok(response::ok(&history))
 }
