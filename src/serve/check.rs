@@ -21,6 +21,7 @@ use tracing::warn;
 
 use super::config::{NodeConfig, ServeOptions, StartMode};
 use super::own_name::{LateDns, is_local};
+use super::rights::{self, Verdict};
 use super::{addresses, enter, existing, existing_file, host, prepare, reach, restore};
 use crate::output::stdout::print_line;
 use crate::output::{Exit, Failure, escaped};
@@ -74,7 +75,11 @@ pub(super) async fn run(options: ServeOptions) -> Result<Exit, Failure> {
         Some(_) => reach::check_options(&config).await.and_then(|()| plan_of_new(&config))?.to_owned(),
         None => plan_of_new(&config)?.to_owned(),
     };
-    let line = format!("ok: this node {plan}; clients reach it at {}, and peers at {}", own.api, own.peer);
+    let verdict = match rights::check(options)? {
+        Verdict::Fine => "ok",
+        Verdict::OnlyForRoot => "only as root",
+    };
+    let line = format!("{verdict}: this node {plan}; clients reach it at {}, and peers at {}", own.api, own.peer);
     print_line(line.as_bytes()).map_err(|error| Failure::new(Exit::Internal, error))?;
     Ok(Exit::Done)
 }
@@ -88,7 +93,7 @@ fn run_as_owner(data_dir: &Path) {
         && found.uid() != 0
     {
         let error = Command::new(program).args(env::args_os().skip(1)).uid(found.uid()).gid(found.gid()).exec();
-        warn!(%error, "can't check as uid {}, which owns the data, so its rights to files are not checked", found.uid());
+        warn!(%error, "can't check as uid {}, which owns the data, so only the modes of files are checked", found.uid());
     }
 }
 

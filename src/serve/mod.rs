@@ -25,7 +25,9 @@ mod own_name;
 mod reach;
 mod ready;
 mod restore;
+mod rights;
 mod start_up;
+mod unit;
 
 use std::future::pending;
 use std::net::SocketAddr;

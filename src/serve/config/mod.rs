@@ -103,7 +103,7 @@ pub(crate) struct ServeOptions {
     pub(crate) leader_priority: u64,
     /// Read options from this TOML file. Their names have underscores there: `election_ms = 300`.
     #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
     /// Check the options, certificates and data directory, and exit. It changes nothing, and works beside a running
     /// node. This option has no variable and no key in the file.
     #[arg(long)]
