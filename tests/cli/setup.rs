@@ -42,6 +42,17 @@ fn each_host_gets_a_configuration_that_passes_the_check_with_its_own_certificate
 }
 
 #[test]
+fn the_modes_suit_scp_under_any_umask_and_a_renewal_prints_its_commands() {
+    let home = TempDir::new().unwrap();
+    sh(&home, "umask 077; lockstead setup c --node n1; umask 002; lockstead cert add c --node fd00::2").must_exit(0);
+    let modes = sh(&home, "stat -c %a c/{n1,fd00::2}/{lockstead.toml,tls,tls/ca.pem,tls/node.pem}").stdout;
+    assert_eq!(modes, "644\n750\n644\n600\n".repeat(2));
+    let renewed = sh(&home, "lockstead cert renew c").must_exit(0).stdout;
+    let commands = "  scp -r c/n1/tls root@n1:/etc/lockstead\n  ssh root@n1 systemctl reload lockstead\n";
+    assert!(renewed.contains(commands) && renewed.contains("'root@[fd00::2]:/etc/lockstead'"), "{renewed}");
+}
+
+#[test]
 fn an_added_host_is_listed_in_the_older_folders() {
     let home = TempDir::new().unwrap();
     let text = |file: &str| fs::read_to_string(home.path().join("c").join(file)).unwrap();

@@ -30,13 +30,16 @@ pivot_root . old; umount --lazy old
 exec env -i container=test SYSTEMD_UNIT_PATH=/etc/systemd/system SYSTEMD_GENERATOR_PATH=/none \
     SYSTEMD_ENVIRONMENT_GENERATOR_PATH=/none /usr/lib/systemd/systemd --unit multi-user.target
 """
-# It takes the arguments of ssh, with the options that scp adds.
+# It takes the arguments of ssh, with the options that scp adds. The host's umask is the one in its /etc/umask.
 SSH = """#!/bin/sh
 while case $1 in -l) shift ;; -*) ;; *) false ;; esac do shift; done
 host=${1#root@}; shift
+[ "$*" != sftp ] || set -- /usr/lib/openssh/sftp-server
+set -- 'umask $(cat /etc/umask);' "$@"
 exec nsenter --all --target "$(cat "${0%/*}/$host.pid")" /usr/bin/env -i PATH=/usr/local/bin:/usr/sbin:/usr/bin sh -c "$*"
 """
-SCP = '#!/bin/sh\nexec /usr/bin/scp -O -S "${0%/*}/ssh" "$@"\n'
+# This is OpenSSH's scp with its default protocol, SFTP. The older one (-O) treats the modes of folders differently.
+SCP = '#!/bin/sh\nexec /usr/bin/scp -s -S "${0%/*}/ssh" "$@"\n'
 
 
 def shell(commands: str) -> None:
@@ -93,6 +96,7 @@ class Network:
             "passwd": "root:x:0:0::/root:/bin/sh\n",
             "group": "root:x:0:\n",
             "login.defs": "USERGROUPS_ENAB yes\n",
+            "umask": "022\n",
             "os-release": "ID=test\n",
             "machine-id": f"{number:032x}\n",
         }

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Runs the commands of docs/deploy.md as they are printed, on three hosts with systemd and host names. It needs root.
 
-Then a holder must keep its lock while DNS is down and the leader is killed, and the cluster must come back from a cold
-start, and create no second one without its data. Run it by `.ci/full three-hosts`.
+Before that, a single node must start and take renewed certificates under each usual umask, from the package and from
+the tarball. Afterwards a holder must keep its lock while DNS is down and the leader is killed, and the cluster
+must come back from a cold start, and create no second one without its data. Run it by `.ci/full three-hosts`.
 """
 
 import argparse
@@ -24,6 +25,14 @@ from expect import Unexpected, eventually
 from machines import Network
 
 HOSTS = ["n1.example", "n2.example", "n3.example"]
+SINGLE = "single.example"
+UMASKS = ["022", "027", "077", "002"]
+# The files that dpkg unpacks, and then the package's own script. A host's /usr is read-only, so dpkg can't run there.
+PACKAGE = """install -m 755 lockstead /usr/local/bin
+install -m 644 deploy/lockstead.service /etc/systemd/system
+install -D -m 644 deploy/lockstead.toml /etc/lockstead/lockstead.toml
+sh deploy/packaging/deb/postinst configure
+"""
 TTL_SECONDS = 10
 CHECK = "lockstead serve --check --config /etc/lockstead/lockstead.toml"
 AS_ADMIN = ". cluster/admin/env.sh; "
@@ -57,16 +66,86 @@ def holding() -> Iterator[subprocess.Popen[str]]:
         expect(holder.returncode == 0, f"the holder keeps its lock; it exits with {holder.returncode}")
 
 
-def install(network: Network, lockstead: Path) -> None:
-    for host in HOSTS:
+def boot(network: Network, lockstead: Path) -> None:
+    for host in [*HOSTS, SINGLE]:
         unpacked = network.boot(host) / "tarball"
-        (unpacked / "deploy").mkdir(parents=True)
+        shutil.copytree(ROOT / "deploy", unpacked / "deploy")
         shutil.copy(lockstead, unpacked / "lockstead")
-        shutil.copy(ROOT / "deploy/lockstead.service", unpacked / "deploy")
-        run(f"ssh root@{host} 'cd /tarball && sh -e' <<'END'\n{printed('Install on a host with systemd')}END")
+
+
+def on_host(host: str, commands: str) -> str:
+    return run(f"ssh root@{host} 'cd /tarball && sh -e' <<'END'\n{commands}\nEND")
+
+
+def install(host: str, source: str, umask: str) -> None:
+    """Installs from the `package` or the `tarball`, in place of an earlier install."""
+    wipe = "systemctl disable --now lockstead || true; userdel lockstead || true"
+    on_host(host, f"{wipe}; rm -rf /etc/lockstead /var/lib/lockstead /node.log; echo {umask} >/etc/umask")
+    on_host(host, PACKAGE if source == "package" else printed("Install on a host with systemd"))
+
+
+def commands_in(output: str, program: str) -> str:
+    """The commands of one program among those that `setup` or `cert` has printed."""
+    return "\n".join(re.findall(rf"(?m)^  ({program} .*)", output))
+
+
+def expect_private_key(when: str) -> None:
+    stranger = "setpriv --reuid 4242 --regid 4242 --clear-groups"
+    said = on_host(SINGLE, f"{stranger} cat /etc/lockstead/tls/node.pem 2>&1 || true")
+    expect("denied" in said, f"other users can't read the key {when}")
+
+
+def start_and_renew(source: str, umask: str) -> None:
+    install(SINGLE, source, umask)
+    said = run(f"rm -rf single; umask {umask}; lockstead setup single --node {SINGLE}")
+    run(commands_in(said, "scp"))
+    expect_private_key("after the copy")
+    expect(on_host(SINGLE, CHECK).startswith("ok: "), "the check foresees the rights that the unit gives")
+    run(commands_in(said, "ssh"))
+    run(". single/admin/env.sh; lockstead exec job -- true")
+    expect_private_key("after the start")
+
+    # Release 0.4.0 made the folder with this mode, and scp gives it to the host's.
+    said = run(f"chmod 700 single/{SINGLE}/tls; umask {umask}; lockstead cert renew single")
+    run(commands_in(said, "(?:scp|ssh)"))
+    eventually("the renewal", lambda: "now using the new certificates" in on_host(SINGLE, "cat /node.log"))
+    on_host(SINGLE, f"{CHECK}; systemctl restart lockstead")
+    expect_private_key("after a renewal")
+
+
+def any_umask(_: Network) -> None:
+    for source in "package", "tarball":
+        for umask in UMASKS:
+            try:
+                start_and_renew(source, umask)
+            except Unexpected as error:
+                raise Unexpected(f"from the {source}, with umask {umask}: {error}") from error
+
+
+def check_before_the_first_start(_: Network) -> None:
+    install(SINGLE, "tarball", "022")
+    run(commands_in(run(f"rm -rf single; lockstead setup single --node {SINGLE}"), "scp"))
+    drop_in = "/etc/systemd/system/lockstead.service.d/user.conf"
+    key = "/etc/lockstead/tls/node.pem"
+    for change, expected in [
+        # The unit leaves the files of other groups alone.
+        (f"chown 4242:4242 {key}", r"node.pem: permission denied for the user lockstead .*\nexit 2"),
+        (f"printf '[Service]\\nUser=root\\n' >{drop_in}", r"ok: .*\nexit 0"),
+        (f"printf '[Service]\\nSupplementaryGroups=4242\\n' >{drop_in}; chmod 640 {key}", r"ok: .*\nexit 0"),
+        # The node may be meant for this user, or for root.
+        (
+            f"rm {drop_in}; install -d -o 4242 /var/lib/lockstead",
+            r"(?s)(?=.*tls: permission denied).*only as root: .*\nexit 0",
+        ),
+        ("chown -R 4242 /etc/lockstead", r"ok: .*\nexit 0"),
+    ]:
+        said = on_host(SINGLE, f"{change}; set +e; {CHECK} 2>&1; echo exit $?")
+        expect(re.search(expected, said), f"after `{change}`, the check says {expected}, and not:\n{said}")
 
 
 def set_up(_: Network) -> None:
+    for host, source, umask in zip(HOSTS, ["package", "package", "tarball"], UMASKS, strict=False):
+        install(host, source, umask)
     print(run(printed("Three hosts")))
 
 
@@ -116,16 +195,16 @@ def inside(lockstead: Path, folder: Path, cgroup: Path) -> bool:
     os.environ.clear()
     os.environ.update(inherited, PATH=f"{network.programs}:{inherited['PATH']}")
     os.chdir(folder)
-    install(network, lockstead)
+    boot(network, lockstead)
     has_failed = False
-    for step in set_up, rolling_restart, dns_outage, cold_start:
+    for step in any_umask, check_before_the_first_start, set_up, rolling_restart, dns_outage, cold_start:
         try:
             step(network)
             print(f"three hosts: {step.__name__}: passed", flush=True)
         except (Unexpected, subprocess.TimeoutExpired) as error:
             has_failed = True
             print(f"three hosts: {step.__name__}: FAILED: {error}", flush=True)
-            subprocess.run(["tail", "-n", "15", *(f"{host}/node.log" for host in HOSTS)], check=False)
+            subprocess.run(["tail", "-n", "15", *(f"{host}/node.log" for host in [*HOSTS, SINGLE])], check=False)
     return has_failed
 
 

@@ -65,8 +65,10 @@ pub(crate) fn write_config(dir: &Path, host: &Names, all: &[Names], cluster: Clu
     let folder = dir.join(host.dir_name());
     let file = folder.join("lockstead.toml");
     write(&file, &config(host, all, cluster), Readers::All)?;
-    // The service's user has to read them, and most ways to copy them keep their modes.
-    for (path, mode) in [(&folder, 0o755), (&file, 0o644), (&folder.join("tls/ca.pem"), 0o644)] {
+    // The service's user has to read them, and most ways to copy them keep their modes. `scp -r` even gives the mode of
+    // `tls` to the folder that the host has already, whose group is the service's. The key has a mode of its own.
+    let tls = folder.join("tls");
+    for (path, mode) in [(&folder, 0o755), (&file, 0o644), (&tls, 0o750), (&tls.join("ca.pem"), 0o644)] {
         fs::set_permissions(path, Permissions::from_mode(mode)).map_err(|error| failed(path, &error))?;
     }
     Ok(())
@@ -172,12 +174,8 @@ pub(crate) fn operand(path: &Path) -> String {
 /// Says which ports to open, and how to copy the folders of these hosts and start their nodes.
 pub(crate) fn instructions(dir: &Path, hosts: &[Names]) -> String {
     let commands = hosts.iter().map(|names| {
-        let (folder, host, in_url) = (operand(&dir.join(names.dir_name())), &names.0[0], names.in_url());
-        let target = if host.contains(':') {
-            format!("'root@{in_url}:/etc/lockstead'")
-        } else {
-            format!("root@{host}:/etc/lockstead")
-        };
+        let (folder, host) = (operand(&dir.join(names.dir_name())), &names.0[0]);
+        let target = scp_target(names);
         format!("\n  scp -r {folder}/* {target}\n  ssh root@{host} systemctl enable --now lockstead")
     });
     let steps = format!(
@@ -185,4 +183,19 @@ pub(crate) fn instructions(dir: &Path, hosts: &[Names]) -> String {
          nodes, and {PEER_PORT} to the other nodes only.\nThen copy each host's files, and start its node:"
     );
     fitted(&steps) + &commands.collect::<String>()
+}
+
+/// Says how to bring renewed certificates to these hosts. The reload lets the node's user read what root has copied.
+pub(crate) fn renewal_instructions(dir: &Path, hosts: &[Names]) -> String {
+    let commands = hosts.iter().map(|names| {
+        let tls = operand(&dir.join(names.dir_name()).join("tls"));
+        format!("\n  scp -r {tls} {}\n  ssh root@{} systemctl reload lockstead", scp_target(names), names.0[0])
+    });
+    fitted("Copy each host's certificates, and have its node read them. No restart is needed:")
+        + &commands.collect::<String>()
+}
+
+fn scp_target(names: &Names) -> String {
+    let target = format!("root@{}:/etc/lockstead", names.in_url());
+    if names.0[0].contains(':') { format!("'{target}'") } else { target }
 }

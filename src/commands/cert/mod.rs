@@ -114,7 +114,11 @@ fn what_to_copy(dir: &Path, nodes: &[Names]) -> String {
 fn renew(dir: &Path) -> Result<Exit, Failure> {
     let ca = Ca::open(dir)?;
     ca.write_own()?;
-    ca.nodes()?.iter().try_for_each(|names| ca.add_node(names))?;
+    let nodes = ca.nodes()?;
+    nodes.iter().try_for_each(|names| ca.add_node(names))?;
+    if ca.layout == Layout::Hosts {
+        return print(&hosts::renewal_instructions(dir, &nodes));
+    }
     print("Copy the files to their nodes, which read them every 10 s. No restart is needed.")
 }
 
