@@ -7,6 +7,8 @@
 //! Invariants:
 //! 1. Only the moment of an election changes. Every campaign begins with a pre-vote, and openraft checks votes and logs.
 //! 2. A follower may end its leader's lease early. So reads must use `ReadIndex`, and never rely on that lease.
+//! 3. Votes can't split for ever. Voters may disagree about the order or the length of their turns, and then two of them
+//!    campaign together. So the turns after a vote without a winner use only the ids, and begin after a random delay.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -27,6 +29,7 @@ use super::priority::Priorities;
 use super::raft::{Raft, member};
 use super::start_point::StartPoint;
 use super::timing::Timing;
+use crate::host::Entropy;
 use crate::metrics::Recent;
 use crate::peer::Dialer;
 use crate::types::{CommittedLeaderId, LogId, TypeConfig, Vote};
@@ -35,6 +38,9 @@ use crate::types::{CommittedLeaderId, LogId, TypeConfig, Vote};
 const NOBODY: NodeId = 0;
 /// The interval at which a node without a leader checks whether it is its turn to campaign.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
+/// The longest random delay after a vote without a winner, in turns. It has to be well above the time that a vote request
+/// takes, which is about a third of a turn.
+const RANDOM_TURNS_MAX: u64 = 2;
 const EXPLAIN_AFTER: Duration = Duration::from_secs(4);
 const EXPLAIN_AGAIN: Duration = Duration::from_mins(1);
 
@@ -49,6 +55,7 @@ pub(crate) struct Elections {
     pub(crate) start_point: StartPoint,
     pub(crate) stand_back: StandBack,
     pub(crate) priorities: Priorities,
+    pub(crate) entropy: Arc<dyn Entropy>,
 }
 
 /// Whether this node leaves elections to the other voters. It still campaigns now and then, because it may be needed
@@ -75,6 +82,11 @@ pub(crate) async fn resign(raft: &Raft, term: u64) -> Result<(), RaftError<TypeC
     let leadership_transfer_from = Some(Vote::new_committed(term, *raft.node_id()));
     let request = VoteRequest { vote: Vote::new(term + 1, NOBODY), last_log_id: longest_log, leadership_transfer_from };
     raft.vote(request).await.map(drop)
+}
+
+/// Whether a vote was cast for a candidate that is not known to have won.
+fn has_no_winner(vote: &Vote) -> bool {
+    !vote.committed && vote.leader_id.voted_for != NOBODY
 }
 
 impl Elections {
@@ -116,10 +128,11 @@ impl Elections {
                 let _vote_has_changed =
                     self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, NOBODY, None)).await?;
                 // An uncommitted vote means that an election is under way. This node gives it time to finish.
-                let is_under_way = !vote.committed && vote.leader_id.voted_for != NOBODY;
+                let is_under_way = has_no_winner(&vote);
                 let age = cast.filter(|_| is_under_way).map_or(Duration::MAX, |cast| cast.elapsed());
                 let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(round_trip);
-                (turns_from, turns) = (Instant::now() + first, position);
+                let random = if is_under_way { self.random_delay(turn) } else { Duration::ZERO };
+                (turns_from, turns) = (Instant::now() + first + random, position);
             } else if Instant::now() >= turns_from + turn * turns
                 && (!self.stand_back.get() || Instant::now() >= needed_at)
                 && self.may_vote.votes()
@@ -142,14 +155,23 @@ impl Elections {
         self.raft.server_metrics().borrow_watched().state.is_leader()
     }
 
+    fn random_delay(&self, turn: Duration) -> Duration {
+        let percent = self.entropy.u64() % (RANDOM_TURNS_MAX * 100);
+        turn * u32::try_from(percent).unwrap_or_default() / 100
+    }
+
     /// Returns this node's position in the order of campaigns, from 0, and the number of voters. Voters campaign in the
     /// order of their priorities and then their ids, except that the previous leader goes last.
+    ///
+    /// Priorities don't count after a vote without a winner (invariant 3). A node that has restarted doesn't know those of
+    /// the voters that are down, so its order may differ from that of the others.
     ///
     /// A node campaigns until the loss of its vote is committed. It comes after all voters, since they leave it no turn.
     fn campaign_position(&self, vote: &Vote) -> (u32, u32) {
         let is_voter = |id: NodeId| self.raft.voter_ids().any(|voter| voter == id);
         let has_led = |id: NodeId| vote.committed && id == vote.leader_id.voted_for;
-        let order = |id: NodeId| (!is_voter(id), has_led(id), Reverse(self.priorities.of(id)), id);
+        let priority = |id: NodeId| if has_no_winner(vote) { 0 } else { self.priorities.of(id) };
+        let order = |id: NodeId| (!is_voter(id), has_led(id), Reverse(priority(id)), id);
         let own = order(*self.raft.node_id());
         self.raft.voter_ids().fold((0, 0), |(position, all), id| (position + u32::from(order(id) < own), all + 1))
     }

@@ -262,6 +262,7 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
         start_point: node.start_point.clone(),
         stand_back: node.stand_back.clone(),
         priorities: node.priorities.clone(),
+        entropy: Arc::clone(&node.host.entropy),
     };
     node.spawn(elections.run());
     let asked = Arc::clone(node);

@@ -99,3 +99,29 @@ fn leadership_is_not_handed_to_a_preferred_voter_that_has_just_stopped_opening_c
         stage.take(1, "a", 1_000).await;
     });
 }
+
+/// Node 3 restarts while node 1 is down, and so takes that for a voter with the default priority. It then counts one turn
+/// more before its own than the others do, and shares a turn with node 4.
+#[test]
+fn voters_that_disagree_about_their_turns_elect_a_leader_within_a_few_terms() {
+    play(Plan { latency_ms: 15, ..with_priorities(&[0, 1, 1, 1, 1]) }, async |stage| {
+        stage.insist_on(2, MemberChange::Lead { to: Some(2) }).await;
+        until_leads(&stage, &[2], 2_000).await;
+        let _down = stage.kill(&[1]);
+        stage.heal(stage.kill(&[3]));
+        let mut split_votes = 0;
+        for _ in 0..5 {
+            stage.until("all but node 1 are ready", 10_000, || (2..=5).all(|at| stage.is_ready(at))).await;
+            stage.insist_on(2, MemberChange::Lead { to: Some(2) }).await;
+            sleep_ms(1_000).await;
+            let term = stage.term();
+            let killed = stage.kill(&[2]);
+            stage.next_leader(term, 10_000).await;
+            let terms = stage.term() - term;
+            assert!(terms <= 4, "the election took {terms} terms");
+            split_votes += terms - 1;
+            stage.heal(killed);
+        }
+        assert!(split_votes > 0, "no vote was split, so this scenario shows nothing");
+    });
+}
