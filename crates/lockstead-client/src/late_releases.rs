@@ -8,8 +8,7 @@
 //! 2. Only the answer to its own call drops a note. After a repeat, another grant with that token may still be on its way.
 //! 3. A repeat ends with its acquire, because another program with that owner may get the token later.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -21,8 +20,16 @@ use crate::error::CallError;
 /// The oldest note is dropped to make room for more.
 const NOTES_MAX: usize = 10_000;
 
-/// The notes by their numbers, the oldest first.
-static NOTES: Mutex<BTreeMap<u64, LateRelease>> = Mutex::new(BTreeMap::new());
+static NOTES: Mutex<Notes> =
+    Mutex::new(Notes { by_number: BTreeMap::new(), by_token: BTreeSet::new(), next_number: 0 });
+
+struct Notes {
+    /// The oldest comes first.
+    by_number: BTreeMap<u64, LateRelease>,
+    /// The same notes by their tokens. A busy client has thousands of releases in flight, and each grant looks for one.
+    by_token: BTreeSet<(String, u64)>,
+    next_number: u64,
+}
 
 /// A release that may still arrive.
 #[derive(Clone)]
@@ -38,8 +45,10 @@ pub(crate) struct Note(u64);
 impl LateRelease {
     /// Finds a release that would end the hold of these locks with this token.
     pub(crate) fn of_hold(names: &[&String], token: &Secret) -> Option<Self> {
-        let ends_it = |release: &&Self| release.token == *token && names.contains(&&release.name);
-        notes().values().find(ends_it).cloned()
+        let notes = notes();
+        let with_number = |number: u64| (token.as_str().to_owned(), number);
+        let of_token = notes.by_token.range(with_number(0)..=with_number(u64::MAX));
+        of_token.map(|(_, number)| &notes.by_number[number]).find(|release| names.contains(&&release.name)).cloned()
     }
 
     /// Repeats the release for an acquire that has `time_left`. After an answer no copy can do harm, because a token is never
@@ -61,25 +70,40 @@ impl LateRelease {
 impl Note {
     /// Notes a release that is about to be sent.
     pub(crate) fn of(name: &str, token: &Secret, result: Option<(JobResult, Option<u8>)>) -> Self {
-        static NUMBERS: AtomicU64 = AtomicU64::new(0);
-        let number = NUMBERS.fetch_add(1, Ordering::Relaxed);
         let release = LateRelease { name: name.to_owned(), token: token.clone(), result };
-        let mut notes = notes();
-        notes.insert(number, release);
-        if notes.len() > NOTES_MAX {
-            notes.pop_first();
-        }
-        Self(number)
+        Self(notes().add(release))
     }
 
     /// Drops the entry if the `reply` of its release says that the hold is over.
     pub(crate) fn settle<T>(self, reply: &Result<T, CallError>) {
         if reply.is_ok() {
-            notes().remove(&self.0);
+            notes().remove(self.0);
         }
     }
 }
 
-fn notes() -> MutexGuard<'static, BTreeMap<u64, LateRelease>> {
+impl Notes {
+    /// Returns the number of the new note.
+    fn add(&mut self, release: LateRelease) -> u64 {
+        let number = self.next_number;
+        self.next_number += 1;
+        self.by_token.insert((release.token.as_str().to_owned(), number));
+        self.by_number.insert(number, release);
+        if self.by_number.len() > NOTES_MAX
+            && let Some(&oldest) = self.by_number.keys().next()
+        {
+            self.remove(oldest);
+        }
+        number
+    }
+
+    fn remove(&mut self, number: u64) {
+        if let Some(release) = self.by_number.remove(&number) {
+            self.by_token.remove(&(release.token.as_str().to_owned(), number));
+        }
+    }
+}
+
+fn notes() -> MutexGuard<'static, Notes> {
     NOTES.lock().unwrap_or_else(PoisonError::into_inner)
 }
