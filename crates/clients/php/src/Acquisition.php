@@ -240,7 +240,7 @@ final class Acquisition
         if (!$this->isSettled) {
             $this->hold?->unregister();
         }
-        if ($this->terms->owner !== null && !$this->process->isParent()) {
+        if ($this->terms->owner !== null && !$this->process->isInherited()) {
             $until = Clock::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
             $this->registry->removeAcquire($this, $until);
         }

@@ -84,7 +84,7 @@ final class CurlTransport implements Transport
 
     public function isInherited(): bool
     {
-        return $this->process->isParent();
+        return $this->process->isInherited();
     }
 
     public function __destruct()
@@ -97,7 +97,7 @@ final class CurlTransport implements Transport
     {
         // A signal handler may fork in a callback. The pause keeps the child's curl from reading on.
         $taken = static fn (string $bytes): int => match (true) {
-            $process->isParent() => CURL_WRITEFUNC_PAUSE,
+            $process->isInherited() => CURL_WRITEFUNC_PAUSE,
             $exchange->isOver => 0,
             default => strlen($bytes),
         };

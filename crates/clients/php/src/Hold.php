@@ -182,13 +182,13 @@ final class Hold
     /** A forked child has the object, but not the lock. */
     private function isOurs(): bool
     {
-        return !$this->isReleased && !$this->process->isParent();
+        return !$this->isReleased && !$this->process->isInherited();
     }
 
     /** Repeats a finish() that a signal handler or a fatal error has interrupted. */
     private function repeatFinish(): void
     {
-        if ($this->unfinished === null || $this->process->isParent()) {
+        if ($this->unfinished === null || $this->process->isInherited()) {
             return;
         }
         try {
@@ -248,7 +248,7 @@ final class Hold
      */
     private function releaseLost(float|Result $ending, float $trySeconds): void
     {
-        if ($this->isLossSettled || $this->lostReason() !== 'expired' || $this->process->isParent()) {
+        if ($this->isLossSettled || $this->lostReason() !== 'expired' || $this->process->isInherited()) {
             return;
         }
         $this->isLossSettled = true;
@@ -263,7 +263,7 @@ final class Hold
     private function releaseLater(?Result $result, float $trySeconds): void
     {
         // Another program with this owner may have the token by then.
-        if ($this->terms->owner === null && !$this->process->isParent()) {
+        if ($this->terms->owner === null && !$this->process->isInherited()) {
             $release = new Chore(Request::RELEASE, $this->releaseBody($result), $this->grant->claim->names);
             $this->cluster->chores->attempt($this->cluster, $release, Clock::now() + $trySeconds);
         }
@@ -307,7 +307,7 @@ final class Hold
 
     private function lose(?LocksteadException $trouble): void
     {
-        if ($this->lostReason !== null || $this->process->isParent()) {
+        if ($this->lostReason !== null || $this->process->isInherited()) {
             return;
         }
         $this->lostReason = match ($trouble?->errorCode) {

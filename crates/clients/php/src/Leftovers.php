@@ -75,7 +75,7 @@ final class Leftovers
      */
     public function clear(?array $search = null, float $seconds = INF): void
     {
-        if ($this->process->isParent()) {
+        if ($this->process->isInherited()) {
             return;
         }
         $this->call?->close();
@@ -139,6 +139,6 @@ final class Leftovers
     /** A forked child leaves the chore to its parent. */
     private function attempt(Chore $chore, float $until): ?Answer
     {
-        return $this->process->isParent() ? null : $this->cluster->chores->attempt($this->cluster, $chore, $until);
+        return $this->process->isInherited() ? null : $this->cluster->chores->attempt($this->cluster, $chore, $until);
     }
 }

@@ -28,7 +28,7 @@ final class Process
     }
 
     /** Whether the code that runs now is in a forked child of this process. */
-    public function isParent(): bool
+    public function isInherited(): bool
     {
         return getmypid() !== $this->id;
     }
@@ -36,7 +36,7 @@ final class Process
     /** @throws UnavailableException */
     public function stopInChild(): void
     {
-        if ($this->isParent()) {
+        if ($this->isInherited()) {
             $message = 'The process was forked during the call, which goes on only in the parent';
             throw new UnavailableException($message, maybeDone: true);
         }
@@ -45,7 +45,7 @@ final class Process
     /** For a transport's destructor. A child that closed a connection would end its parent's TLS session. */
     public function keepOpenInChild(Transport $transport): void
     {
-        if ($this->isParent()) {
+        if ($this->isInherited()) {
             self::$inherited[] = $transport;
         }
     }

@@ -73,7 +73,7 @@ final class SocketTransport implements Transport
 
     public function isInherited(): bool
     {
-        return $this->process->isParent();
+        return $this->process->isInherited();
     }
 
     public function __destruct()
