@@ -38,9 +38,10 @@ use crate::types::{CommittedLeaderId, LogId, TypeConfig, Vote};
 const NOBODY: NodeId = 0;
 /// The interval at which a node without a leader checks whether it is its turn to campaign.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
-/// The longest random delay after a vote without a winner, in turns. It has to be well above the time that a vote request
-/// takes, which is about a third of a turn.
-const RANDOM_TURNS_MAX: u64 = 2;
+/// The longest random delay after a vote without a winner, in percent of a turn. The first is too short to bring the turns
+/// of two voters together. It doubles with each further such vote, which parts voters that still share a turn.
+const RANDOM_PERCENT_FIRST: u32 = 50;
+const RANDOM_PERCENT_MAX: u32 = 400;
 const EXPLAIN_AFTER: Duration = Duration::from_secs(4);
 const EXPLAIN_AGAIN: Duration = Duration::from_mins(1);
 
@@ -115,6 +116,7 @@ impl Elections {
         // The next campaign is this many turns after this moment. The length of a turn follows the latest measurements.
         let (mut turns_from, mut turns) = (Instant::now(), 0);
         let mut needed_at = Instant::now() + self.timing.stand_back();
+        let mut random_percent = RANDOM_PERCENT_FIRST;
         while !self.leads() && self.leader_contact.time_left().is_zero() {
             // The vote is read from openraft's state, because the metrics show a vote only once it is synced.
             let (vote, cast) =
@@ -130,9 +132,12 @@ impl Elections {
                 // An uncommitted vote means that an election is under way. This node gives it time to finish.
                 let is_under_way = has_no_winner(&vote);
                 let age = cast.filter(|_| is_under_way).map_or(Duration::MAX, |cast| cast.elapsed());
-                let first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(round_trip);
-                let random = if is_under_way { self.random_delay(turn) } else { Duration::ZERO };
-                (turns_from, turns) = (Instant::now() + first + random, position);
+                let mut first = self.timing.vote().saturating_sub(age) + self.timing.first_turn(round_trip);
+                if is_under_way {
+                    first += self.random_delay(turn * random_percent / 100);
+                    random_percent = RANDOM_PERCENT_MAX.min(random_percent * 2);
+                }
+                (turns_from, turns) = (Instant::now() + first, position);
             } else if Instant::now() >= turns_from + turn * turns
                 && (!self.stand_back.get() || Instant::now() >= needed_at)
                 && self.may_vote.votes()
@@ -155,9 +160,10 @@ impl Elections {
         self.raft.server_metrics().borrow_watched().state.is_leader()
     }
 
-    fn random_delay(&self, turn: Duration) -> Duration {
-        let percent = self.entropy.u64() % (RANDOM_TURNS_MAX * 100);
-        turn * u32::try_from(percent).unwrap_or_default() / 100
+    fn random_delay(&self, longest: Duration) -> Duration {
+        let mut byte = [0];
+        self.entropy.fill(&mut byte);
+        longest * u32::from(byte[0]) / u32::from(u8::MAX)
     }
 
     /// Returns this node's position in the order of campaigns, from 0, and the number of voters. Voters campaign in the

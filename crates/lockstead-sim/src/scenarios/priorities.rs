@@ -118,7 +118,7 @@ fn voters_that_disagree_about_their_turns_elect_a_leader_within_a_few_terms() {
             let killed = stage.kill(&[2]);
             stage.next_leader(term, 10_000).await;
             let terms = stage.term() - term;
-            assert!(terms <= 4, "the election took {terms} terms");
+            assert!(terms <= 3, "the election took {terms} terms");
             split_votes += terms - 1;
             stage.heal(killed);
         }
