@@ -93,6 +93,9 @@ class Guard:
     @contextmanager
     def _end_of_block(self, error: BaseException | None) -> Iterator[Ending]:
         """Says how to end the hold after a `with` block. `sys.exit()` in there is a success."""
+        if error is None and self._hold.is_left_to_parent:
+            # To raise would break a program that forks in the block on purpose, while the parent holds the lock for both.
+            _log.warning("this forked process has run a `with` block without the lock %r: its parent has it", self.name)
         succeeded = is_success(error)
         ending = self._after_success if succeeded else self._hold.after_failure
         keeps = self._hold.left_to_keep(ending) > 0

@@ -96,6 +96,16 @@ def test_an_inherited_guard_is_lost_and_begins_no_block(name):
     assert run(code, name) == "False True not_holder\nTrue"
 
 
+def test_a_block_that_goes_on_in_a_child_is_logged_there(name):
+    code = """
+        import logging; logging.basicConfig(stream=sys.stdout, format="%(message)s")
+        with client.lock(name, ttl=600):
+            is_child = fork()
+        if is_child: sys.stdout.flush(); os._exit(0)
+    """
+    assert run(code, name).count("without the lock") == 1
+
+
 def test_a_child_can_read_only_a_watch_that_its_parent_has_not_begun(name):
     code = """
         begun = client.watch(name)
