@@ -15,6 +15,7 @@ use crate::harness::api::{Api, fresh_request_id};
 use crate::harness::clock::{eventually, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::scale::scaled;
+use crate::upgrades::at_level_one;
 
 const CALLERS: u64 = 48;
 const LOCKS: u64 = 16;
@@ -158,16 +159,30 @@ fn callers_that_share_a_client_exclude_each_other_while_leaders_die_and_hang() {
     assert!(cluster.apis().into_iter().any(batches_answered));
 }
 
+/// An owner releases its locks and acquires them again in one batch. Each of the grants must be a new hold.
+fn check_release_then_acquire(api: Api, prefix: &str) {
+    let acquire = |number| json!({"acquire": {"name": format!("{prefix}/{number}"), "owner": "one"}});
+    let acquires: Vec<_> = (0..128).map(acquire).collect();
+    let grants = batch(api, &acquires);
+    let release = |grant: &Value| json!({"release": {"name": grant["body"]["name"], "token": grant["body"]["token"]}});
+    let pairs = grants.iter().zip(acquires).flat_map(|(grant, acquire)| [release(grant), acquire]);
+    let answers = batch(api, &pairs.collect::<Vec<_>>());
+    assert_eq!(statuses(&answers), [200; 256]);
+    for (first, pair) in grants.iter().zip(answers.chunks(2)) {
+        assert!(pair[1]["body"]["fence"].as_u64() > first["body"]["fence"].as_u64(), "{first} {pair:?}");
+    }
+    api.acquire(&json!({"name": format!("{prefix}/0"), "owner": "other"})).unwrap().must_be(409, "held");
+}
+
 #[test]
 fn an_owner_that_releases_and_acquires_in_one_batch_holds_the_lock() {
-    let cluster = Cluster::start(3);
-    let (leader, [follower, _]) = cluster.leader_and_others();
-    for (api, name) in [(cluster.api(leader), "a"), (cluster.api(follower), "b")] {
-        let first = api.acquire(&json!({"name": name, "owner": "one"})).unwrap().must_be_ok();
-        let release = json!({"release": {"name": name, "token": first.string("token")}});
-        let answers = batch(api, &[release, json!({"acquire": {"name": name, "owner": "one"}})]);
-        assert_eq!(statuses(&answers), [200, 200]);
-        assert!(answers[1]["body"]["fence"].as_u64() > Some(first.number("fence")), "{answers:?}");
-        api.acquire(&json!({"name": name, "owner": "other"})).unwrap().must_be(409, "held");
+    let home = tempfile::tempdir().unwrap();
+    // Below level 4, a follower forwards each operation alone.
+    for cluster in [Cluster::start(3), at_level_one(&home, 3)] {
+        let (leader, [follower, _]) = cluster.leader_and_others();
+        check_release_then_acquire(cluster.api(leader), "at the leader");
+        for round in 0..5 {
+            check_release_then_acquire(cluster.api(follower), &format!("forwarded {round}"));
+        }
     }
 }

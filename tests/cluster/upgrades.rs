@@ -16,7 +16,7 @@ use crate::harness::node::LOCKSTEAD;
 
 const NEWEST: u8 = Level::NEWEST.0;
 
-fn at_level_one(home: &TempDir, nodes: u64) -> Cluster {
+pub(crate) fn at_level_one(home: &TempDir, nodes: u64) -> Cluster {
     let (cluster_id, taken_at, residue) = (ClusterId(1), WallTime(0), Residue::default());
     let backup = Backup { cluster_id, taken_at, index: 0, term: 0, built_at: 0, residue, members: Vec::new() };
     let file = home.path().join("first.backup");

@@ -10,12 +10,14 @@
 //! 1. A request is sent again only if it surely had no effect. Only a read or a cancel, which may be repeated, is also
 //!    sent again after an unknown outcome.
 //! 2. The time that a reply spends on its way is taken off the hold's `left_ms`, so a client never counts on too much.
+//! 3. A renewal or an acquire of a batch does not reach the leader before an earlier request that may end its hold.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use lockstead_core::{Caller, Level, LocalTime, Op, Outcome, RequestId, Table};
+use lockstead_core::{Caller, Level, LocalTime, Op, Outcome, Renew, RequestId, Table};
 use tokio::time::{Instant, sleep};
 
 use super::Requests;
@@ -88,9 +90,31 @@ impl Requests {
         time_left: Duration,
     ) -> Vec<Result<Undelivered<'_>, SubmitError>> {
         if self.node.level() < ops.iter().map(Op::level).fold(Level::FOUR, Level::max) {
-            return join_all(ops.into_iter().map(|op| self.submit_undelivered(by.clone(), op, time_left))).await;
+            return Box::pin(self.submit_alone(by, ops, time_left)).await;
         }
         self.route(self.journey(by, ops, time_left)).await
+    }
+
+    /// Submits each request of a batch by itself. They then arrive in any order, so those that follow an end wait until the
+    /// others are decided (invariant 3).
+    async fn submit_alone(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        let ends = Instant::now() + time_left;
+        let has_to_wait = follow_an_end(&ops);
+        let (later, first): (Vec<_>, Vec<_>) = ops.into_iter().enumerate().partition(|(at, _)| has_to_wait[*at]);
+        let mut results = Vec::new();
+        for group in [first, later] {
+            let time_left = ends.saturating_duration_since(Instant::now());
+            let by = &by;
+            let submit = |(at, op)| async move { (at, self.submit_undelivered(by.clone(), op, time_left).await) };
+            results.extend(join_all(group.into_iter().map(submit)).await);
+        }
+        results.sort_by_key(|(at, _)| *at);
+        results.into_iter().map(|(_, result)| result).collect()
     }
 
     async fn route(&self, mut journey: Journey) -> Vec<Result<Undelivered<'_>, SubmitError>> {
@@ -210,6 +234,24 @@ impl Requests {
         self.node.draining.cancelled().await;
         sleep(DRAIN_GRACE).await;
     }
+}
+
+/// For each request of a batch, whether it may confirm a hold that an earlier one ends. An acquire names all locks of such
+/// a hold. A renewal may name another of them than the end does, so it follows any end.
+fn follow_an_end(ops: &[Op]) -> Vec<bool> {
+    let mut ended = BTreeSet::new();
+    let mut follows = Vec::with_capacity(ops.len());
+    for op in ops {
+        follows.push(match op {
+            Op::Acquire(_) => op.locks().any(|lock| ended.contains(lock)),
+            Op::Renew(_) => !ended.is_empty(),
+            _ => false,
+        });
+        if matches!(op, Op::Release(_) | Op::Cancel(_) | Op::Renew(Renew { done: true, .. })) {
+            ended.extend(op.locks());
+        }
+    }
+    follows
 }
 
 impl LockRequest {

@@ -13,7 +13,7 @@ use lockstead_api::{
     ErrorBody, ErrorCode, Operation, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, Refusal, ReleaseRequest, RenewBody,
     parse,
 };
-use lockstead_core::{Acquire, Caller, Op, Outcome};
+use lockstead_core::{Acquire, Caller, LockKey, Op, Outcome};
 use lockstead_raft::Undelivered;
 use serde::Deserialize;
 use serde_json::json;
@@ -53,7 +53,7 @@ enum NewerOperation<'a> {
 }
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Acquire without a wait, renew, release or cancel up to 256 locks in one request. Each operation has its own response. It is not a transaction, and the operations are decided in any order.";
+    let about = "Acquire without a wait, renew, release or cancel up to 256 locks in one request. Each operation has its own response. It is not a transaction, and the operations are decided in any order, except that no acquire or renewal passes an earlier release or cancel of its hold.";
     routes
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
         .takes::<BatchBody>(&json!({"operations": [
@@ -154,6 +154,7 @@ async fn decide<'a, N: Node>(
     time_left: Duration,
 ) -> Vec<(&'static str, Result<(RequestEcho, Undelivered<'a>), Refused>)> {
     let (mut plain, mut runs) = (Vec::with_capacity(operations.len()), Vec::new());
+    let mut has_run_after_end = false;
     let sort = |text: Box<RawValue>| {
         let (route, checked) = check(&text, shared.config.ttl_ms_max);
         let sorted = checked.map(|(mut echo, checked)| {
@@ -166,6 +167,7 @@ async fn decide<'a, N: Node>(
                 Checked::Plain(op) => plain.push(op),
                 // These wait for their turn to search, and so travel alone.
                 Checked::Scheduled(scheduled, acquire) => {
+                    has_run_after_end |= plain.iter().any(|earlier| ends_hold_of(earlier, &acquire.lock));
                     runs.push(Box::pin(async move { scheduled.acquire(shared, by.clone(), acquire).await }));
                 }
             }
@@ -174,7 +176,10 @@ async fn decide<'a, N: Node>(
         (route, sorted.map_err(Refused::from))
     };
     let sorted: Vec<_> = operations.into_iter().map(sort).collect();
-    let (plain, runs) = join(shared.node.submit_batch(by.clone(), plain, time_left), join_all(runs)).await;
+    let plain = shared.node.submit_batch(by.clone(), plain, time_left);
+    // A run with the request id of a hold must not pass the end of that hold.
+    let (plain, runs) =
+        if has_run_after_end { (plain.await, join_all(runs).await) } else { join(plain, join_all(runs)).await };
     let (mut plain, mut runs) = (plain.into_iter(), runs.into_iter());
     let mut result_of = |(mut echo, is_run): (RequestEcho, bool)| {
         if is_run {
@@ -186,6 +191,10 @@ async fn decide<'a, N: Node>(
         }
     };
     sorted.into_iter().map(|(route, sorted)| (route, sorted.and_then(&mut result_of))).collect()
+}
+
+fn ends_hold_of(op: &Op, lock: &LockKey) -> bool {
+    matches!(op, Op::Release(_) | Op::Cancel(_)) && op.locks().any(|named| named == lock)
 }
 
 fn check(text: &RawValue, ttl_ms_max: u64) -> (&'static str, Result<(RequestEcho, Checked), ErrorBody>) {
