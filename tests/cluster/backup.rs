@@ -306,12 +306,23 @@ fn a_backup_without_a_level_has_the_lowest_that_keeps_pauses_and_sequence_number
     assert_eq!(level(), 4);
     post("/v1/admin/locks/resume", json!({"name": "db"}));
     assert_eq!(level(), 1);
-    post("/v1/locks/acquire", json!({"name": "nightly", "schedule": "0 3 * * *"}));
+    let deployed = post("/v1/locks/acquire", json!({"name": "web", "sequence": 3}));
+    assert_eq!(level(), 4);
+    post("/v1/admin/locks/reset-sequence", json!({"name": "web", "fence": deployed.number("fence")}));
+
+    let run = post("/v1/locks/acquire", json!({"name": "nightly", "schedule": "0 3 * * *"}));
+    api.release("nightly", run.string("token")).unwrap().must_be_ok();
     assert_eq!(level(), 2);
     post("/v1/admin/jobs/pause", json!({"name": "nightly", "reason": "freeze"}));
     assert_eq!(level(), 3);
-    post("/v1/locks/acquire", json!({"name": "shop", "sequence": 1042}));
+    post("/v1/admin/jobs/forget", json!({"name": "nightly", "fence": run.number("fence")}));
+    assert_eq!(level(), 1);
+    post("/v1/jobs/declare", json!({"name": "yearly", "schedule": "@yearly", "overdue_after_ms": 1_000}));
+    assert_eq!(level(), 3);
+    post("/v1/jobs/declare", json!({"name": "yearly", "schedule": "@monthly"}));
     assert_eq!(level(), 4);
+
+    post("/v1/locks/acquire", json!({"name": "shop", "sequence": 1042}));
     post("/v1/admin/locks/pause", pause);
 
     let home = TempDir::new().unwrap();

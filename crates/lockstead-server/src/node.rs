@@ -394,12 +394,14 @@ impl Admin for Arc<Replica> {
     }
 }
 
-/// The lowest level at which a backup has all pauses and sequence numbers. A caller that names no level may be the command
-/// line of 0.1.0, which reads only level 1. So the level rises only if there is something to keep.
+/// The lowest level at which a backup has all pauses and sequence numbers, and all that makes a job overdue. A caller that
+/// names no level may be the command line of 0.1.0, which reads only level 1. So the level rises only if there is something
+/// to keep.
 fn level_to_keep_notes(residue: &Residue) -> Level {
-    if residue.notes.pauses() > 0 || residue.notes.sequences() > 0 {
+    let of_jobs = || residue.jobs.list("", "").map(|job| &job.notes);
+    if residue.notes.pauses() > 0 || residue.notes.sequences() > 0 || of_jobs().any(|notes| !notes.earlier.is_empty()) {
         Level::FOUR
-    } else if residue.jobs.list("", "").any(|job| job.notes.pause.is_some()) {
+    } else if of_jobs().any(|notes| notes.pause.is_some() || notes.overdue_after_ms.is_some()) {
         Level::THREE
     } else {
         Level::ONE

@@ -71,9 +71,10 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter(
             "query",
             "level",
-            "The highest level that you can read. Without it the backup is of level 1, or the lowest that keeps all: 2 if \
-             there are jobs, 3 if one is paused, and 4 if a lock is paused or has a sequence number. It restores a cluster \
-             at that level. Below level 3 it does not say which API key made a job.",
+            "The highest level that you can read. Without it the backup is of level 1, or higher if it needs that: 2 for \
+             jobs, 3 for a job's pause or `overdue_after_ms`, and 4 for a paused lock, a sequence number, or a job that \
+             was resumed or got a new schedule. It restores a cluster at that level. Below level 3 it does not say \
+             which API key made a job.",
             &json!({"type": "integer", "minimum": 1, "maximum": u8::MAX}),
         )
         .responds_as(OCTETS, &json!({}))
