@@ -18,9 +18,13 @@ use crate::output::Failure;
 
 /// The bits of a mode, as they stand for other users.
 const READ: u32 = 0o4;
+const WRITE: u32 = 0o2;
 const SEARCH: u32 = 0o1;
 /// The group to which the unit gives the node's files.
 const UNIT_GROUP: &str = "lockstead";
+
+/// The folder that the unit makes for `--existing-cluster-file`.
+const UNIT_STATE: &str = "/etc/lockstead/state";
 
 /// The users for whom the check holds.
 pub(super) enum Verdict {
@@ -41,12 +45,14 @@ struct User {
     unit: Option<Unit>,
 }
 
-/// Checks that the node's user can read the files that the options name. Any user but root has just read them itself.
+/// Checks that the node's user can use the files that the options name. Any user but root has just tried them itself.
 pub(super) fn check(options: &ServeOptions) -> Result<Verdict, Failure> {
     let user = geteuid().is_root().then(|| User::of_node(options)).flatten();
     let Some(user) = user.filter(|user| user.uid != 0) else { return Ok(Verdict::Fine) };
-    let Some(closed) = files(options).iter().find_map(|file| user.obstacle(file)) else { return Ok(Verdict::Fine) };
-    let text = format!("{}: permission denied for {}. Let that user read it", closed.display(), user.description);
+    let unreadable = files(options).iter().find_map(|file| user.obstacle(file, READ));
+    let unwritable = || folders(options, &user).iter().find_map(|folder| user.obstacle(folder, WRITE));
+    let Some(closed) = unreadable.or_else(unwritable) else { return Ok(Verdict::Fine) };
+    let text = format!("{}: permission denied for {}. Give that user access", closed.display(), user.description);
     if user.is_certain {
         return Err(Failure::usage(text));
     }
@@ -66,6 +72,18 @@ fn files(options: &ServeOptions) -> Vec<PathBuf> {
         files.extend(options.restore.clone());
     }
     files
+}
+
+/// The folders to which a first start writes, except for those that the unit makes.
+fn folders(options: &ServeOptions, user: &User) -> Vec<PathBuf> {
+    if lockstead_raft::has_node(&options.data_dir) {
+        return Vec::new();
+    }
+    let has_unit = user.unit.is_some();
+    let marker = options.existing_cluster_file.as_deref().filter(|file| !file.exists());
+    let of_marker = marker.and_then(Path::parent).filter(|folder| !(has_unit && folder.starts_with(UNIT_STATE)));
+    let data_dir = (!has_unit).then_some(options.data_dir.as_path());
+    of_marker.into_iter().chain(data_dir).map(Path::to_owned).collect()
 }
 
 impl User {
@@ -107,13 +125,13 @@ impl User {
         Some(Self { uid, gids, description, is_certain, unit: Some(unit) })
     }
 
-    /// The folder on the way to `file` that the user can't enter, or else the file if the user can't read it.
-    fn obstacle(&self, file: &Path) -> Option<PathBuf> {
+    /// The folder on the way to `file` that the user can't enter, or else the file if the user lacks the right to it.
+    fn obstacle(&self, file: &Path, right: u32) -> Option<PathBuf> {
         let target = file.canonicalize().ok()?;
         let given = absolute(file).ok()?;
         let folders = given.ancestors().skip(1).chain(target.ancestors().skip(1));
         let closed = folders.filter_map(|folder| folder.canonicalize().ok()).find(|folder| !self.may(SEARCH, folder));
-        closed.or_else(|| (!self.may(READ, &target)).then_some(target))
+        closed.or_else(|| (!self.may(right, &target)).then_some(target))
     }
 
     fn may(&self, right: u32, path: &Path) -> bool {
@@ -129,7 +147,7 @@ impl User {
         } else {
             found.mode()
         };
-        bits & right != 0 || self.gets_from_unit(path, found.gid())
+        bits & right != 0 || (right != WRITE && self.gets_from_unit(path, found.gid()))
     }
 
     /// Whether the unit gives this user the right before the start. `gid` is the present group of `path`.

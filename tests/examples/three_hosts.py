@@ -138,6 +138,7 @@ def check_before_the_first_start(_: Network) -> None:
             r"(?s)(?=.*tls: permission denied).*only as root: .*\nexit 0",
         ),
         ("chown -R 4242 /etc/lockstead", r"ok: .*\nexit 0"),
+        ("install -d -o root /etc/lockstead/state", r"(?s)(?=.*state: permission denied).*only as root: .*\nexit 0"),
     ]:
         said = on_host(SINGLE, f"{change}; set +e; {CHECK} 2>&1; echo exit $?")
         expect(re.search(expected, said), f"after `{change}`, the check says {expected}, and not:\n{said}")
