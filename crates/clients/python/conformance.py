@@ -74,8 +74,8 @@ async def lock_unless_cancelled(client: Any, after: float, **options: Any) -> An
         return None if await asyncio.wait({taking}) and taking.cancelled() else taking.result()
     taken: list[lockstead.Lock] = []
     signal.signal(signal.SIGALRM, cancel)
-    signal.setitimer(signal.ITIMER_REAL, after)
     try:
+        signal.setitimer(signal.ITIMER_REAL, after)
         taken.append(client.lock(**options))
         signal.setitimer(signal.ITIMER_REAL, 0)
     except Cancelled:
