@@ -142,7 +142,10 @@ async fn a_snapshot_that_cannot_be_written_stops_the_node() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(1);
     hold_long(&cluster, 1, 1).await;
-    std::fs::remove_dir_all(node.node.config.data_dir.join("node/snapshots")).unwrap();
+    // The node would make a missing directory again, so a file takes its place.
+    let dir = node.node.config.data_dir.join("node/snapshots");
+    std::fs::rename(&dir, dir.with_extension("moved")).unwrap();
+    std::fs::write(&dir, "").unwrap();
     assert!(node.snapshot(Duration::from_secs(20)).await.is_err());
     let reason = node.stopped().await;
     assert!(matches!(&reason, StopReason::Storage(why) if why.contains("snapshot")), "{reason:?}");
