@@ -1,0 +1,143 @@
+"""One system's turn: a new cluster, its warm-up, and each measurement with its checks."""
+
+import argparse
+import json
+import math
+import subprocess
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor, wait
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.bench.peers import clusters
+from tests.bench.peers import plan
+from tests.bench.peers import warm_up
+from tests.bench.peers.clusters import ENVIRONMENT, RunError
+from tests.bench.peers.plan import Figures, Load, Pace, Result
+from tests.bench.peers.warm_up import WarmUp
+
+# Java gets faster with each request, so a warm-up needs many callers, on a slow link above all. Many connections run
+# other code than one, so it has both forms.
+WARM_UP_CALLERS = {"shared": plan.WARM_UP.callers, "separate": 64}
+RENEWAL_SECONDS_MAX = 0.5
+OVERTIME_SECONDS_MAX = 60
+SAMPLE_SECONDS = 0.1
+
+
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) < 1:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
+    return int(text)
+
+
+def output(*command: str | Path, seconds_max: int | None = None) -> str:
+    name = Path(command[0]).name
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds_max, env=ENVIRONMENT, check=True)
+    except subprocess.TimeoutExpired:
+        raise RunError(f"{name} did not finish within {seconds_max} s") from None
+    except OSError as error:
+        raise RunError(f"can't run {command[0]}: {error.strerror}. See --help for what is needed") from None
+    except subprocess.CalledProcessError as error:
+        raise RunError(f"{name} failed with exit code {error.returncode}: {error.stderr.strip()[-2000:]}") from None
+    return done.stdout
+
+
+def check_disk(work: Path) -> None:
+    if output("stat", "--file-system", "--format=%T", work).strip() in ("tmpfs", "ramfs"):
+        raise RunError(f"{work.parent} is in memory, where a sync costs nothing. Set TMPDIR to a directory on a disk")
+
+
+class Turn(NamedTuple):
+    system: str
+    program: str
+    round_trip_ms: int
+    pace: Pace
+    work: Path  # has the program `callers`
+
+    @property
+    def kind(self) -> str:
+        return "lockstead" if self.system in plan.LOCKSTEAD_BUILDS else self.system
+
+    def take(self, loads: list[Load], record: Callable[[Result], None]) -> None:
+        """Measures the loads in all their forms."""
+        kind, doing = clusters.KINDS[self.kind], "starting"
+        try:
+            with clusters.cluster(kind, self.program, self.round_trip_ms, self.work) as running:
+                leader, doing = running.leader, "warming up"
+                record(Result(self.round_trip_ms, self.system, "both", plan.WARM_UP, self.warm_up(leader)._asdict()))
+                for load in loads:
+                    for form in plan.forms(self.system, load, self.round_trip_ms):
+                        doing = f"{load.workload} with {load.callers} callers, {form}"
+                        figures = self.measure(leader, form, load)
+                        if clusters.leader(kind) != leader:
+                            raise RunError("the leader has changed, or a node is down")
+                        record(Result(self.round_trip_ms, self.system, form, load, figures))
+        except RunError as error:
+            error.args = (f"{self.system} at {self.round_trip_ms} ms, {doing}: {error}",)
+            raise
+
+    def warm_up(self, leader: str) -> WarmUp:
+        def step() -> float:
+            measured = (self.call(leader, form, Load("acquire", count), 1) for form, count in WARM_UP_CALLERS.items())
+            return sum(figures["per_second"] for figures in measured)
+
+        return warm_up.until_flat(step, warm_up.JAVA_SECONDS_MIN if self.system == "zookeeper" else 0)
+
+    def measure(self, leader: str, form: str, load: Load) -> Figures:
+        longer = {plan.LATENCY: self.pace.latency_seconds, plan.RENEWALS_SATURATED: self.pace.saturated_seconds}
+        seconds = longer.get(load, self.pace.rate_seconds)
+        if load == plan.RENEWALS_SATURATED and self.kind == "lockstead":
+            return self.saturate(leader, seconds)
+        figures = (self.bench if form in plan.BENCH_FORMS else self.call)(leader, form, load, seconds)
+        if min(figures.values()) <= 0:
+            raise RunError(f"nothing was measured: {figures}")
+        # etcd renews without its followers. An acquire or a release needs one of them in every system.
+        if load.workload != "renew":
+            write_ms = figures.get("p50_ms") or 1000 * load.callers / figures["per_second"] / 2
+            if write_ms < self.round_trip_ms:
+                raise RunError(f"a write took only {write_ms:.1f} ms, so the nodes don't use the relay")
+        return figures
+
+    def saturate(self, leader: str, seconds: int) -> Figures:
+        """Renews with as many callers as get their answers in time. Lockstead's clients repeat a request after a
+        second, so a longer queue would measure a storm of repeats, and not what the cluster can do."""
+        callers = 256
+        for callers_max in (1024, plan.SATURATING):
+            rate = self.call(leader, "shared", Load("renew", callers), 1)["per_second"]
+            callers = min(callers_max, math.ceil(rate * RENEWAL_SECONDS_MAX))
+        return self.renew_and_cost(leader, callers, seconds) | {"callers": callers}
+
+    def renew_and_cost(self, leader: str, callers: int, seconds: int) -> Figures:
+        """Adds the nodes' CPU time per renewal. It counts from the first renewal on, when all locks are taken."""
+
+        def sample() -> tuple[float, float]:
+            of_nodes = [clusters.metrics(number) for number in clusters.NODES]
+            return clusters.cpu_seconds(of_nodes), clusters.renewals(of_nodes)
+
+        first = earlier = sample()
+        with ThreadPoolExecutor(1) as pool:
+            calling = pool.submit(self.call, leader, "shared", Load("renew", callers), seconds)
+            # The callers before may have left some renewals under way, but at most one each.
+            while first[1] <= earlier[1] + plan.SATURATING and not wait([calling], SAMPLE_SECONDS).done:
+                first = sample()
+            figures = calling.result()
+        last = sample()
+        if last[1] <= first[1]:
+            raise RunError("the nodes' metrics show too few renewals")
+        return figures | {"nodes_cpu_us": 1e6 * (last[0] - first[0]) / (last[1] - first[1])}
+
+    def call(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
+        options = [f"--callers={load.callers}", f"--seconds={seconds}", f"--arrivals={self.pace.arrivals_per_second}"]
+        options += ["--shared"] if form == "shared" else []
+        command = [str(self.work / "callers"), *options, self.kind, load.workload, leader]
+        return dict(json.loads(output(*command, seconds_max=seconds + OVERTIME_SECONDS_MAX)))
+
+    def bench(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
+        options = [f"--clients={load.callers}", f"--seconds={seconds}", f"--endpoints={leader}", "--json"]
+        options += ["--combined"] if form == "combined" else []
+        command = [self.program, "bench", load.workload, *options]
+        measured = json.loads(output(*command, seconds_max=seconds + OVERTIME_SECONDS_MAX))
+        if measured["failed"]:
+            raise RunError(f"{measured['failed']} operations of `lockstead bench` failed")
+        return {"per_second": measured["per_second"]}

@@ -1,0 +1,99 @@
+"""What all checks of the packages use: commands, the lines of the docs, and the release under test."""
+
+import os
+import re
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.support.expect import Unexpected
+
+ROOT = Path(__file__).resolve().parents[2]
+TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+# Reserved for tests, and never asked: git is told to read a local repository in its place.
+GO_REPOSITORY = "git.test/lockstead.git"
+
+
+@dataclass
+class Release:
+    """The files of a release, and what lies around the empty folders in which they are installed."""
+
+    files: Path
+    version: str
+    arch: str
+    # The working tree with everything committed, as ../lockstead of each empty folder.
+    copy: Path
+    # A bare repository with the same commit as main, and the branches of the release.
+    repository: Path
+    # The program of the tarball.
+    program: Path
+    # Of one node, for all checks that start none.
+    endpoints: str = ""
+
+    @property
+    def variables(self):
+        """Those that the docs use, and those that keep the package managers from using other repositories."""
+        return {
+            "FILES": str(self.files),
+            "REPOSITORY": self.repository.as_uri(),
+            "GO_REPOSITORY": GO_REPOSITORY,
+            "GIT_ALLOW_PROTOCOL": "file",
+            "LOCKSTEAD_ENDPOINTS": self.endpoints,
+        }
+
+    @property
+    def cheap_cargo(self):
+        """The variables for builds without optimisation, which share what they have compiled."""
+        return {"CARGO_TARGET_DIR": str(TARGET / "unoptimised"), "CARGO_PROFILE_DEV_OPT_LEVEL": "0"}
+
+    def unpack_crates(self, app):
+        """Unpacks the crates into `crates`, and tells cargo to use them in place of a registry's."""
+        (app / "crates").mkdir()
+        patches = ["[patch.crates-io]"]
+        for crate in self.files.glob("*.crate"):
+            # With new times, or cargo would take the files for those of an earlier run.
+            run("tar", "--touch", "-xzf", crate, cwd=app / "crates")
+            patches.append(f'{crate.stem.removesuffix(f"-{self.version}")}.path = "crates/{crate.stem}"')
+        (app / ".cargo").mkdir()
+        (app / ".cargo/config.toml").write_text("\n".join(patches))
+
+    def commands(self, page, heading, row):
+        """The commands in a row of the table below a heading of the docs, for this machine's CPU."""
+        cell = re.search(rf"^\| {re.escape(row)}\b[^|]*\|([^|]*)\|", section(page, heading), re.MULTILINE)
+        check(cell, f"{page} has a row for {row} below '{heading}'")
+        return [command.replace("amd64", self.arch) for command in re.findall("`(.*?)`", cell[1])]
+
+
+def section(page, heading):
+    found = re.search(rf"^#+ {heading}\n(.*?)(?=^#+ |\Z)", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+    check(found, f"{page} has the heading '{heading}'")
+    return found[1]
+
+
+def check(condition, expected, came=None):
+    if not condition:
+        raise Unexpected(f"expected: {expected}" + ("" if came is None else f"; came: {came}"))
+
+
+def attempt(*command, cwd=None, **environment):
+    """Runs a command that may fail. Both its outputs are in `stdout`."""
+    options = {"cwd": cwd, "env": {**os.environ, **environment}, "stdin": subprocess.DEVNULL, "timeout": 3600}
+    return subprocess.run(command, check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, **options)
+
+
+def run(*command, cwd=None, **environment):
+    """What a command prints."""
+    ran = attempt(*command, cwd=cwd, **environment)
+    if ran.returncode:
+        raise Unexpected(f"`{' '.join(map(str, command))}` failed with {ran.returncode}: {ran.stdout[-4000:]}")
+    return ran.stdout
+
+
+def shell(commands, cwd, **environment):
+    return run("bash", "-euc", "\n".join(commands), cwd=cwd, **environment)
+
+
+def commit_all(folder):
+    run("git", "add", "--all", cwd=folder)
+    author = "-c", "user.name=Test", "-c", "user.email=test@lockstead.test", "-c", "commit.gpgsign=false"
+    run("git", *author, "commit", "--quiet", "--allow-empty", "--message", "Test", cwd=folder)

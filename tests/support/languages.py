@@ -1,0 +1,58 @@
+"""The clients, the tools that each needs, and the command that starts its driver."""
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.support import java_driver
+from tests.support.product import ROOT, under_test
+from tests.support.tools import GO, JAVA, NODE, PHP, RUBY
+
+LANGUAGES = "go", "java", "node", "php", "php-sockets", "python", "asyncio", "ruby", "rust"
+CLIENTS = *LANGUAGES, "cli"
+TOOLS = {"go": GO, "java": JAVA, "node": NODE, "php": PHP, "php-sockets": PHP, "ruby": RUBY}
+DRIVER_FILES = "*/conformance.*", "go/conformance/*", "java/src/test/java/lockstead/ConformanceDriver.java"
+
+
+def command_of(language, binary, folder):
+    """The command of a driver. Go's and Java's are built in the folder first."""
+    clients = clients_with_drivers(folder)
+    match language:
+        case "go":
+            driver = folder / "go-driver"
+            subprocess.run(["go", "build", "-o", driver, "./conformance"], cwd=clients / "go", check=True)
+            return [driver]
+        case "java":
+            return java_driver.build(clients / "java", binary, folder)
+        case "node":
+            return ["node", clients / "node" / "conformance.mjs"]
+        case "php":
+            return ["php", clients / "php" / "conformance.php"]
+        case "php-sockets":  # PHP's client also works without the extension curl.
+            without_curl = "disable_functions=curl_multi_init,curl_init"
+            return ["php", "-d", without_curl, clients / "php" / "conformance.php", "--without-curl"]
+        case "python":
+            return [sys.executable, clients / "python" / "conformance.py"]
+        case "asyncio":  # Python has two clients.
+            return [sys.executable, clients / "python" / "conformance.py", "--async"]
+        case "ruby":  # RubyGems would be half of each start.
+            return ["ruby", "--disable-gems", clients / "ruby" / "conformance.rb"]
+        case "rust":
+            return [under_test().rust_driver]
+        case "cli":
+            return [binary]
+
+
+def clients_with_drivers(folder):
+    """The clients under test. Those of a release get today's drivers, because today's cases may need new operations."""
+    todays = ROOT / "crates/clients"
+    if under_test().clients == todays:
+        return todays
+    copy = folder / "clients"
+    if not copy.exists():
+        shutil.copytree(under_test().clients, copy)
+        for pattern in DRIVER_FILES:
+            for file in todays.glob(pattern):
+                shutil.copy(file, copy / file.relative_to(todays))
+    return copy

@@ -1,0 +1,50 @@
+"""Ports of loopback that no other test takes, in this process or another one.
+
+The port of a killed node looks free. So each process reserves blocks of ports, by holding the UDP port of a block's first
+one. The Rust tests reserve the same blocks in the same way: see `ports.rs` in lockstead-chaos.
+"""
+
+import socket
+import threading
+from collections.abc import Iterator
+
+LOOPBACK = "127.0.0.1"
+# These are below the ports of outgoing connections, so none of those can sit on the port of a node that starts again.
+# The lowest are left to the recorded clusters of earlier releases, whose ports are fixed.
+BLOCKS = range(20_000, 31_000, 250)
+
+
+def reserved_ports() -> Iterator[int]:
+    reservations = []
+    for first in reversed(BLOCKS):
+        reservation = socket.socket(type=socket.SOCK_DGRAM)
+        try:
+            reservation.bind((LOOPBACK, first))
+        except OSError:
+            reservation.close()
+        else:
+            reservations.append(reservation)
+            yield from range(first, first + BLOCKS.step)
+
+
+_ports = reserved_ports()
+_giving = threading.Lock()
+
+
+def free_port() -> int:
+    """A port of loopback on which nobody listens. None is given twice, so nobody will."""
+    with _giving:
+        for port in _ports:
+            with socket.socket() as tried:
+                try:
+                    tried.bind((LOOPBACK, port))
+                except OSError:
+                    continue
+                return port
+    raise OSError(f"all ports from {BLOCKS.start} to {BLOCKS.stop} are taken")
+
+
+def leave_block() -> None:
+    """Skips the rest of the current block. Its reservation counts only in the network namespace where it was made."""
+    with _giving:
+        next(port for port in _ports if (port + 1) % BLOCKS.step == 0)

@@ -1,0 +1,184 @@
+#!/usr/bin/env python3
+"""Takes three nodes under load from the last release to this version, back, and forth again, and then finishes.
+
+If this version has a higher level, finishing must shut the old version out. Otherwise it must change nothing.
+"""
+
+import argparse
+import json
+import secrets
+import sys
+import tempfile
+import time
+from itertools import product
+from pathlib import Path
+
+from tests.system.upgrades.load import Load
+from tests.system.upgrades.nodes import LOOPBACK, PATIENCE, Certificates, Node, eventually, free_port, require
+from tests.system.upgrades.stored import TTL_MS
+
+# Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
+OPTIONS = ["--election-ms=1500", "--snapshot-entries=50", "--snapshot-bytes=4096", "--tail-bytes-max=4096"]
+# Holds that the old version grants, and that must outlast the upgrade.
+TERMS = [
+    {"name": "terms/shared", "mode": "shared"},
+    {"name": "terms/shared", "mode": "shared"},
+    {"name": "terms/semaphore", "limit": 4, "permits": 2},
+    {"names": ["terms/one", "terms/two"]},
+    {"name": "terms/job", "schedule": "0 3 * * *"},
+]
+
+
+class Upgrade:
+    def __init__(self, old, new, folder, certificates):
+        self.old, self.new = old, new
+        nodes = [Node(number, folder, certificates, (free_port(), free_port())) for number in (1, 2, 3, 4)]
+        *self.nodes, self.newcomer = nodes
+        for node in nodes:
+            node.options += [*OPTIONS, "--bootstrap", "--join", ",".join(founder.api for founder in self.nodes)]
+            node.options.append(f"--redis-listen={LOOPBACK}:0")
+
+    def run(self):
+        first, second, third = self.nodes
+        for node in self.nodes:
+            node.start(self.old)
+        for node in self.nodes:
+            node.ok("/readyz")
+        with Load(self.nodes, self.old) as load:
+            load.check()
+            fences = self.take_on_terms()
+            level = self.level()
+            self.restart(load, [first, second], self.new)
+            newest = first.ok("/v1/admin/upgrade")["level_max"]
+            if newest > level:
+                self.finish_is_refused(third, level)
+            for node in first, third:
+                self.failure_is_recorded(node)
+            self.restart(load, [third], self.new)
+            self.restart(load, self.nodes, self.old)
+            self.restart(load, self.nodes, self.new)
+            require(self.level() == level, "the level rose without `upgrade finish`")
+            first.output(self.new, "upgrade", "finish", f"--timeout={PATIENCE}s")
+            eventually(f"the level is {newest}", lambda: self.level() == newest, PATIENCE)
+            if newest > level:
+                self.old_binary_is_refused()
+                self.each_leads(load)
+            else:
+                self.restart(load, [third], self.old)
+                self.restart(load, [third], self.new)
+            self.old_command_line_shows(fences)
+            first.output(self.old, "status")
+            backup = json.loads(first.output(self.old, "backup", "save", first.folder / "backup", "--json"))
+            # One job is in `TERMS`, one has missed a period, and two have failed under `exec`.
+            require(backup["jobs"] == len(load.stored.jobs) + 4, f"the backup lacks a job's record: {backup}")
+            notes = len(load.stored.pauses), len(load.stored.sequences)
+            require((backup["pauses"], backup["sequences"]) == notes, f"the backup lacks notes on locks: {backup}")
+            self.old_command_line_takes_a_pause()
+            load.until_job_renews()
+            for grant in load.kept:
+                load.renew(grant)
+        return f"level {level} to {newest}, {len(load.fences) - 1} contended grants, {len(load.kept)} locks kept"
+
+    def restart(self, load, nodes, binary):
+        for node in nodes:
+            node.stop()
+            if node.id == 1:
+                self.purge_logs(load)
+            node.start(binary)
+            node.ok("/readyz")
+            self.each_leads(load)
+
+    def purge_logs(self, load):
+        """Makes the first node, which is down, need a snapshot that the other version wrote."""
+        others = self.nodes[1:]
+        needed = max(node.ok("/v1/admin/cluster")["last_log"] for node in others) + 1
+
+        def purged():
+            load.until_granted(5)
+            return all(node.ok("/v1/admin/snapshot", {})["purged_to"] > needed for node in others)
+
+        eventually("the logs are purged", purged, PATIENCE)
+
+    def each_leads(self, load):
+        for node in self.nodes:
+            node.lead()
+            load.check()
+
+    def level(self):
+        return json.loads(self.nodes[0].output(self.new, "upgrade", "status", "--json"))["level"]
+
+    def finish_is_refused(self, old_node, level):
+        for leader, asked in product((old_node, self.nodes[0]), repeat=2):
+            leader.lead()
+            ran = asked.run(self.new, "upgrade", "finish")
+            require(ran.returncode != 0 and f"node {old_node.id}" in ran.stderr, f"finish with an old member: {ran}")
+        require(self.level() == level, "a refused `upgrade finish` changed the level")
+
+    def take_on_terms(self):
+        """Returns the fences of each lock's holders."""
+        fences = {}
+        for body in TERMS:
+            lasting = body | {"ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)}
+            grant = self.nodes[0].ok("/v1/locks/acquire", lasting)
+            for name in grant.get("names", [grant["name"]]):
+                fences.setdefault(name, []).append(grant["fence"])
+        return fences
+
+    def old_command_line_shows(self, fences):
+        listed = self.nodes[0].output(self.old, "list", "terms/").split("\n\n")
+        blocks = {block.splitlines()[0]: block for block in listed}
+        for name, expected in fences.items():
+            for shown in blocks.get(name, ""), self.nodes[0].output(self.old, "get", name):
+                require(all(f"fence {fence}" in shown for fence in expected), f"{name}, {expected}: {shown!r}")
+
+    def old_command_line_takes_a_pause(self):
+        """Exit code 75 is the one after which the old `--repeat` goes on."""
+        node, job = self.nodes[0], ["paused", "--schedule", "@daily", "--zone", "UTC"]
+        node.ok("/v1/jobs/declare", {"name": "paused", "schedule": "@daily"})
+        node.output(self.new, "job", "pause", "paused", "--reason", "moving")
+        require("paused" in node.output(self.old, "job", "list"), "the old `job list` lacks a declared job")
+        codes = [node.run(self.old, "exec", *job, *more, "--", "false").returncode for more in ([], ["--skip-ok"])]
+        require(codes == [75, 0], f"the old `exec` ended with {codes} for a paused job")
+
+    def failure_is_recorded(self, node):
+        ran = node.run(self.new, "exec", f"failing/{node.id}", "--schedule", "@daily", "--zone", "UTC", "--", "false")
+        record = json.loads(node.output(self.new, "job", "show", f"failing/{node.id}", "--json"))
+        codes = ran.returncode, record["last_start"].get("exit_code")
+        require(codes == (1, 1), f"a failure before the upgrade's end: {ran}, {record}")
+
+    def old_binary_is_refused(self):
+        member = self.nodes[2]
+        member.stop()
+        member.start(self.old)
+        member.must_exit(2)
+        require("newer version" in member.log.read_text().splitlines()[-1], "the old binary gave another reason")
+        member.start(self.new)
+        member.ok("/readyz")
+        self.newcomer.start(self.old)
+        self.newcomer.must_exit(13)
+        require(len(member.ok("/v1/admin/cluster")["members"]) == len(self.nodes), "the old binary became a member")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("old", type=Path, help="the binary of the last release")
+    parser.add_argument("new", type=Path, help="the binary of this version")
+    args = parser.parse_args()
+    old, new = args.old.resolve(), args.new.resolve()
+    for scheme in ("http", "https"):
+        with tempfile.TemporaryDirectory() as name:
+            folder, begun = Path(name), time.monotonic()
+            upgrade = Upgrade(old, new, folder, Certificates(old, folder / "certs") if scheme == "https" else None)
+            try:
+                print(f"upgrade over {scheme}: {upgrade.run()}, {time.monotonic() - begun:.0f} s", flush=True)
+            except Exception:
+                for log in sorted(folder.glob("*.log")):
+                    print(f"--- {log.name}", *log.read_text().splitlines()[-20:], sep="\n", file=sys.stderr)
+                raise
+            finally:
+                for node in (*upgrade.nodes, upgrade.newcomer):
+                    node.kill()
+
+
+if __name__ == "__main__":
+    main()
