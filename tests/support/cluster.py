@@ -12,7 +12,8 @@ import threading
 import time
 from urllib.parse import quote
 
-from tests.support.expect import Answer, Unexpected, eventually, shorten
+from tests.support.commands import inherited_variables
+from tests.support.expect import PATIENCE, Answer, Unexpected, eventually, require, shorten
 from tests.support.ports import LOOPBACK, free_port
 
 HEAD_START_MS = 3_000
@@ -40,8 +41,8 @@ class Certificates:
 class Node:
     """A node that keeps its directory and its addresses. It ends with the thread that started it.
 
-    Before a start, a test may change its `binary`, its `options`, its `variables`, and the words of a program that it
-    runs `under`.
+    Before a start, a test may change its `binary`, its `options`, its `variables`, its `cwd`, and the words of a
+    program that it runs `under`.
     """
 
     def __init__(self, number, binary, folder, certificates=None, ports=None):
@@ -54,6 +55,7 @@ class Node:
         self.data_dir = folder / f"node-{number}"
         self.options = ["--bootstrap", "--node-id", str(number)]
         self.variables = {}
+        self.cwd = None
         self.under = []
         self.process = self.cluster_id = None
 
@@ -61,11 +63,13 @@ class Node:
         command = [*self.under, self.binary, "serve", "--data-dir", self.data_dir, *self.options]
         command += ["--listen", self.address, "--peer-listen", self.peer_address]
         command += ["--tls-dir", self.certificates.of_nodes] if self.certificates else []
-        environment = {name: value for name, value in os.environ.items() if not name.startswith("LOCKSTEAD_")}
+        environment = {
+            name: value for name, value in inherited_variables().items() if not name.startswith("LOCKSTEAD_")
+        }
         environment |= {"LOCKSTEAD_EXIT_WITH_PARENT": str(os.getpid()), **self.variables}
         with open(self.log, "ab") as log:
             self.process = subprocess.Popen(
-                command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT
+                command, cwd=self.cwd, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT
             )
         if self not in STARTED_NODES:
             STARTED_NODES.append(self)
@@ -93,6 +97,15 @@ class Node:
         self.process.terminate()
         self.process.wait()
 
+    def shut_down(self):
+        """Like `terminate`, but the node must exit with 0."""
+        self.process.terminate()
+        self.must_exit(0)
+
+    def must_exit(self, code, within=PATIENCE):
+        found = self.process.wait(within)
+        require(found == code, f"node {self.id} exited with {found}, not {code}")
+
     def stop(self):
         self.process.send_signal(signal.SIGSTOP)
 
@@ -101,15 +114,74 @@ class Node:
 
     def ask(self, path, body=None, timeout=2):
         """Status and JSON of the answer to one request. Raises what `http.client` does if there is none."""
+        response, content = self._exchange(path, body, "POST", timeout)
+        return response.status, json.loads(content, object_hook=Answer)
+
+    def try_ask(self, path, body=None, method="POST"):
+        """Status and JSON or text of the response, or None if there is none or the request should be repeated."""
+        try:
+            response, content = self._exchange(path, body, method, timeout=10)
+        except (OSError, http.client.HTTPException):
+            return None
+        if response.status == 503:
+            return None
+        is_json = "json" in response.getheader("content-type", "")
+        return response.status, json.loads(content, object_hook=Answer) if is_json else content.decode()
+
+    def insist(self, path, body=None, method="POST"):
+        """Repeats `try_ask` until it gives a response."""
+
+        def answer():
+            require(self.is_running, f"node {self.id} exited with {self.process.returncode}")
+            return self.try_ask(path, body, method)
+
+        return eventually(f"node {self.id} answers {path}", answer, PATIENCE)
+
+    def ok(self, path, body=None, method="POST"):
+        """Like `insist`, but requires status 200, and returns only the body."""
+        status, answer = self.insist(path, body, method)
+        require(status == 200, f"node {self.id}, {path} {body}: {answer}")
+        return answer
+
+    def lead(self):
+        """Takes over as the leader. Unlike `Cluster.make_leader`, it asks no other node."""
+
+        def leads():
+            self.try_ask("/v1/admin/leader", {"to": self.id, "wait_ms": 2_000})
+            return self.ok("/v1/admin/cluster")["leader"] == self.id
+
+        eventually(f"node {self.id} leads", leads, PATIENCE)
+
+    def environment(self):
+        """The variables that make a command use this node, as the administrator."""
+        variables = {name: value for name, value in os.environ.items() if not name.startswith("LOCKSTEAD_")}
+        if self.certificates:
+            variables |= {"LOCKSTEAD_CA": self.certificates.ca, "LOCKSTEAD_CERT": self.certificates.admin}
+        return variables | {"LOCKSTEAD_ENDPOINTS": self.url}
+
+    def run(self, *command):
+        """Runs a command that uses this node."""
+        return subprocess.run(
+            command, check=False, env=self.environment(), capture_output=True, text=True, timeout=2 * PATIENCE
+        )
+
+    def output(self, *command):
+        """Like `run`, but requires success, and returns only stdout."""
+        ran = self.run(*command)
+        require(ran.returncode == 0, ran)
+        return ran.stdout
+
+    def _exchange(self, path, body, method, timeout):
+        """A request without a body is a GET."""
         if self.certificates:
             connection = http.client.HTTPSConnection(self.address, timeout=timeout, context=self.certificates.context)
         else:
             connection = http.client.HTTPConnection(self.address, timeout=timeout)
         text = None if body is None else json.dumps(body)
         try:
-            connection.request("GET" if body is None else "POST", path, text, {"content-type": "application/json"})
+            connection.request("GET" if body is None else method, path, text, {"content-type": "application/json"})
             response = connection.getresponse()
-            return response.status, json.load(response, object_hook=Answer)
+            return response, response.read()
         finally:
             connection.close()
 

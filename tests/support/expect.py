@@ -4,6 +4,9 @@ import re
 import select
 import time
 
+# In seconds. Only a failure takes this long.
+PATIENCE = 60
+
 
 class Unexpected(Exception):
     """What was expected and what came, for people."""
@@ -59,6 +62,11 @@ def expect(seen, **expected):
     if any(seen.get(field) != value for field, value in expected.items()):
         wanted = ", ".join(f"{field}={value!r}" for field, value in expected.items() if value is not None)
         raise Unexpected(f"expected {shorten(wanted or 'no error')}; came {shorten(seen)}")
+
+
+def require(condition, complaint):
+    if not condition:
+        raise Unexpected(complaint)
 
 
 def eventually(what, probe, within=20):
