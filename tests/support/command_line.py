@@ -1,7 +1,6 @@
 """The driver of the command line. Each operation is one command, and a guard is `lockstead exec` with a job that waits."""
 
 import json
-import os
 import re
 import signal
 import subprocess
@@ -9,6 +8,7 @@ import tempfile
 import threading
 import time
 
+from tests.support.commands import inherited_variables
 from tests.support.expect import Answer, Like, Unexpected, readable, shorten
 
 ERRORS = {2: "refused", 69: "unavailable", 75: "held", 76: "not_holder", 77: "refused"}
@@ -59,7 +59,7 @@ class CommandLine:
 
     def __init__(self, command, endpoints, timeout=None, environment=None):
         self.program, self.timeout = command, timeout
-        self.environment = {**os.environ, "LOCKSTEAD_ENDPOINTS": endpoints, **(environment or {})}
+        self.environment = {**inherited_variables(), "LOCKSTEAD_ENDPOINTS": endpoints, **(environment or {})}
         self.commands, self.guards, self.request, self.last_call_seconds = [], {}, None, 0
 
     def __call__(self, op, **request):

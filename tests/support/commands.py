@@ -11,6 +11,11 @@ from pathlib import Path
 from tests.support.expect import Unexpected
 
 
+def inherited_variables() -> dict[str, str]:
+    """A copy of `os.environ` for other threads than pytest's, which removes a variable after each test."""
+    return {name: value for name in os.environ if (value := os.environ.get(name)) is not None}
+
+
 def run(
     *command: object, cwd: Path | None = None, env: Mapping[str, object] | None = None, timeout: float = 900
 ) -> None:
@@ -20,7 +25,7 @@ def run(
     """
     words = [str(word) for word in command]
     variables = os.environ | {name: str(value) for name, value in (env or {}).items()}
-    with subprocess.Popen(words, cwd=cwd, env=variables, stdin=subprocess.DEVNULL, start_new_session=True) as process:
+    with subprocess.Popen(words, cwd=cwd, env=variables, stdin=subprocess.DEVNULL, process_group=0) as process:
         try:
             process.wait(timeout)
         finally:

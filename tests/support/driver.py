@@ -10,6 +10,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from tests.support.commands import inherited_variables
 from tests.support.expect import Answer, Unexpected, eventually, readable, shorten
 
 ERRORS = "held", "not_holder", "refused", "unavailable"
@@ -22,7 +23,7 @@ class Driver:
 
     def __init__(self, command, endpoints, timeout=None, environment=None):
         # Node.js would parse this machine's extra CAs at every start, which takes longer than the rest of it.
-        inherited = {name: value for name, value in os.environ.items() if name != "NODE_EXTRA_CA_CERTS"}
+        inherited = {name: value for name, value in inherited_variables().items() if name != "NODE_EXTRA_CA_CERTS"}
         environment = {**inherited, "LOCKSTEAD_ENDPOINTS": endpoints, **(environment or {})}
         if timeout is not None:
             environment["LOCKSTEAD_TIMEOUT"] = str(timeout)

@@ -1,27 +1,52 @@
 """The clients, the tools that each needs, and the command that starts its driver."""
 
+import os
 import shutil
 import subprocess
 import sys
-from pathlib import Path
 
 from tests.support import java_driver
 from tests.support.product import ROOT, under_test
-from tests.support.tools import GO, JAVA, NODE, PHP, RUBY
+from tests.support.tools import GO, JAVA, NODE, PHP, RUBY, Debian, Tool, install, variables_for
 
 LANGUAGES = "go", "java", "node", "php", "php-sockets", "python", "asyncio", "ruby", "rust"
 CLIENTS = *LANGUAGES, "cli"
-TOOLS = {"go": GO, "java": JAVA, "node": NODE, "php": PHP, "php-sockets": PHP, "ruby": RUBY}
 DRIVER_FILES = "*/conformance.*", "go/conformance/*", "java/src/test/java/lockstead/ConformanceDriver.java"
 
 
-def command_of(language, binary, folder):
+class DriverTools(Tool):
+    """The tools of a driver. Only its build needs their variables, so the environment stays as it is while cases run."""
+
+    def __init__(self, *tools):
+        self.tools = tools
+
+    def install(self):
+        install(self.tools)
+
+    def provide(self):
+        variables_for(self.tools)
+        return {}
+
+
+TOOLS = dict.fromkeys(CLIENTS, DriverTools()) | {
+    "go": DriverTools(GO, Debian("cc=gcc")),
+    "java": DriverTools(JAVA),
+    "node": DriverTools(NODE),
+    "php": DriverTools(PHP),
+    "php-sockets": DriverTools(PHP),
+    "ruby": DriverTools(RUBY),
+}
+
+
+def command_of(language, binary, folder, go_options=()):
     """The command of a driver. Go's and Java's are built in the folder first."""
     clients = clients_with_drivers(folder)
+    variables = os.environ | variables_for(TOOLS[language].tools)
     match language:
         case "go":
             driver = folder / "go-driver"
-            subprocess.run(["go", "build", "-o", driver, "./conformance"], cwd=clients / "go", check=True)
+            build = ["go", "build", *go_options, "-o", driver, "./conformance"]
+            subprocess.run(build, cwd=clients / "go", env=variables, check=True)
             return [driver]
         case "java":
             return java_driver.build(clients / "java", binary, folder)

@@ -5,9 +5,9 @@ import time
 from contextlib import contextmanager
 from dataclasses import replace
 
+from tests.clients.conformance.registry import case, needs_a_lasting_client
 from tests.support.expect import FENCE, TOKEN, Like, Unexpected, above, containing, eventually, expect
 from tests.support.messages import Response
-from tests.clients.conformance.registry import case, needs_a_lasting_client
 
 ACQUIRE, RENEW, RELEASE, CANCEL = (f"/v1/locks/{call}" for call in ("acquire", "renew", "release", "cancel"))
 

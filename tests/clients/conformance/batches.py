@@ -18,9 +18,9 @@ import time
 from functools import partial
 
 from tests.clients.conformance.answers import SPOILED, html, with_fields
+from tests.clients.conformance.registry import case, needs_a_lasting_client, needs_background_renewals
 from tests.support.expect import FENCE, Unexpected, between, containing, eventually, expect
 from tests.support.messages import BATCH
-from tests.clients.conformance.registry import case, needs_a_lasting_client, needs_background_renewals
 
 TTL = 12
 BODY_BYTES_MAX = 60_000

@@ -5,11 +5,11 @@ import socket
 import time
 from pathlib import Path
 
+from tests.clients.conformance.registry import case, needs_a_lasting_client, not_for
 from tests.support.cluster import Waiter
-from tests.support.ports import free_port
 from tests.support.expect import FENCE, TOKEN, above, between, containing, eventually, expect, one_of, other_than
 from tests.support.messages import Response
-from tests.clients.conformance.registry import case, needs_a_lasting_client, not_for
+from tests.support.ports import free_port
 
 ODD_NAMES = [
     "../a//b/.",

@@ -1,21 +1,15 @@
 """What each client must do when nodes die or hang. One case comes after the other, on a cluster of their own,
 whose nodes all run again before the next one."""
 
+from tests.clients.conformance.registry import disturbing_case
 from tests.support.expect import FENCE, TOKEN, above, expect
-
-CASES = []
-
-
-def case(function):
-    CASES.append(function)
-    return function
 
 
 def leader_first(cluster, leader):
     return ",".join([leader.url, *(node.url for node in cluster.nodes if node is not leader)])
 
 
-@case
+@disturbing_case
 def a_guard_keeps_its_lock_when_the_leader_is_killed_and_others_go_on(t):
     guard, other, lock = t.client(), t.client(), t.lock()
     taken = guard("lock", name=lock, ttl=8)
@@ -28,7 +22,7 @@ def a_guard_keeps_its_lock_when_the_leader_is_killed_and_others_go_on(t):
     expect(guard("unlock", name=lock))
 
 
-@case
+@disturbing_case
 def a_wait_goes_on_at_another_node_when_its_node_hangs(t):
     lock, leader = t.lock(), t.cluster.leader()
     client = t.client(leader_first(t.cluster, leader))
@@ -43,7 +37,7 @@ def a_wait_goes_on_at_another_node_when_its_node_hangs(t):
     t.cluster.until_free(lock)
 
 
-@case
+@disturbing_case
 def calls_go_on_at_another_node_when_the_first_one_hangs(t):
     lock, leader = t.lock(), t.cluster.leader()
     knows_it, new = [t.client(leader_first(t.cluster, leader)) for _ in range(2)]
@@ -54,7 +48,7 @@ def calls_go_on_at_another_node_when_the_first_one_hangs(t):
     expect(knows_it("release", name=lock, token=token))
 
 
-@case
+@disturbing_case
 def a_lock_outlives_all_nodes_and_their_absence_is_no_refusal(t):
     client, lock = t.client(timeout=2), t.lock()
     token = client("acquire", name=lock, ttl=600)["token"]

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from tests.clients.conformance.answers import html
-from tests.support.expect import FENCE, TOKEN, eventually, expect
 from tests.clients.conformance.registry import case
+from tests.support.expect import FENCE, TOKEN, eventually, expect
 
 
 def wrong_leaders(t):

@@ -3,9 +3,9 @@
 import socket
 
 from tests.clients.conformance.cases import trusting
-from tests.support.ports import free_port
-from tests.support.expect import FENCE, TOKEN, above, containing, expect
 from tests.clients.conformance.registry import LeftOut, case, not_for
+from tests.support.expect import FENCE, TOKEN, above, containing, expect
+from tests.support.ports import free_port
 
 
 @case

@@ -19,9 +19,9 @@ import time
 from datetime import datetime
 
 from tests.clients.conformance.answers import ACQUIRE, RELEASE
-from tests.support.expect import FENCE, Like, above, containing, expect
 from tests.clients.conformance.registry import case, not_for
 from tests.clients.conformance.terms import expect_refusals
+from tests.support.expect import FENCE, Like, above, containing, expect
 
 YEARLY = {"schedule": "@yearly", "zone": "UTC"}
 

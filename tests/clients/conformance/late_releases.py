@@ -6,11 +6,11 @@ Rust's driver makes a request ID of a guard's owner, as in `owners.py`.
 import threading
 
 from tests.clients.conformance.answers import ACQUIRE, RELEASE
-from tests.support.cluster import Waiter
-from tests.support.expect import FENCE, above, eventually, expect, other_than
 from tests.clients.conformance.jobs import YEARLY
 from tests.clients.conformance.owners import MINE, hold_back_grants, needs_two_calls_at_once, note_the_next_grant
 from tests.clients.conformance.registry import LeftOut, case, needs_a_lasting_client
+from tests.support.cluster import Waiter
+from tests.support.expect import FENCE, above, eventually, expect, other_than
 
 
 def delay_a_release(link, client, op, **request):

@@ -1,8 +1,8 @@
 """Cases about waits of over a minute."""
 
+from tests.clients.conformance.registry import case
 from tests.support.cluster import Waiter
 from tests.support.expect import above, expect
-from tests.clients.conformance.registry import case
 
 
 @case

@@ -1,7 +1,7 @@
 """Cases about the reason that a guard gives for the loss of its lock."""
 
-from tests.support.expect import FENCE, Like, containing, eventually, expect
 from tests.clients.conformance.registry import LeftOut, case, not_for
+from tests.support.expect import FENCE, Like, containing, eventually, expect
 
 needs_a_reason = not_for("cli", because="exec has one exit code for every loss")
 

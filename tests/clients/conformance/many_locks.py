@@ -2,8 +2,8 @@
 
 import threading
 
-from tests.support.expect import FENCE, between, expect
 from tests.clients.conformance.registry import case, needs_a_lasting_client, needs_background_renewals
+from tests.support.expect import FENCE, between, expect
 
 GUARDS, TTL = 60, 24
 # The renewals of all clients at once would be more than the nodes can serve on a busy machine.

@@ -3,10 +3,11 @@
 import subprocess
 from urllib.parse import urlsplit
 
+from tests.clients.conformance.registry import case
+from tests.clients.conformance.watch import expect_state, needs_a_driver
 from tests.support.expect import FENCE, TOKEN, expect
 from tests.support.link import Hole, Tunnel
-from tests.clients.conformance.registry import LeftOut, case
-from tests.clients.conformance.watch import expect_state, needs_a_driver
+from tests.support.tools import Missing
 
 # A resolver sorts these by how much they have in common with 127.0.0.1, so their order stays.
 ADDRESSES = "127.0.0.2", "127.0.0.4", "127.0.0.8", "127.0.0.16"
@@ -29,7 +30,7 @@ def check_the_last_address_is_reached(t, *before):
             t.open(Hole, connects=False, listens_at=(address, port))
     hosts = t.file("hosts", "".join(f"{address} locks.test\n" for address in addresses).encode())
     if subprocess.run([*WITH_HOSTS, hosts, "true"], check=False, capture_output=True).returncode:
-        raise LeftOut("this user can't mount a hosts file")
+        raise Missing("this user can't mount a hosts file")
     t.command = [*WITH_HOSTS, hosts, *t.command]
     client, lock = t.client(f"http://locks.test:{port}", RESOLV_MULTI="on"), t.lock()
     expect(client("acquire", name=f"{lock}/free"), token=TOKEN)

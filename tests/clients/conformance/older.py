@@ -10,10 +10,10 @@
 import time
 
 from tests.clients.conformance.answers import ACQUIRE, html
-from tests.support.cluster import Waiter
-from tests.support.expect import above, between, eventually, expect
 from tests.clients.conformance.registry import case, not_for
 from tests.clients.conformance.slow import refuse_an_acquire_whose_second_copy_is_granted
+from tests.support.cluster import Waiter
+from tests.support.expect import above, between, eventually, expect
 
 needs_fallbacks = not_for("java", because="it needs level 4")
 

@@ -5,10 +5,10 @@ import threading
 import time
 
 from tests.clients.conformance.answers import ACQUIRE, CANCEL, RELEASE, RENEW
-from tests.support.expect import FENCE, eventually, expect
 from tests.clients.conformance.jobs import YEARLY
 from tests.clients.conformance.owners import needs_guards_with_an_owner, note_the_next_grant
 from tests.clients.conformance.registry import case, needs_a_lasting_client, needs_background_renewals
+from tests.support.expect import FENCE, eventually, expect
 
 # Longer than any case, so a lock that becomes free was given back.
 LONG = 600

@@ -2,8 +2,8 @@
 
 import threading
 
-from tests.support.expect import FENCE, between, eventually, expect
 from tests.clients.conformance.registry import case, not_for
+from tests.support.expect import FENCE, between, eventually, expect
 
 # A new client has this many acquires under way at most.
 FIRST_LIMIT = 64

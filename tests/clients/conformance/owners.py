@@ -14,8 +14,8 @@ import json
 import threading
 
 from tests.clients.conformance.answers import ACQUIRE, RENEW
-from tests.support.expect import FENCE, TOKEN, above, between, containing, eventually, expect
 from tests.clients.conformance.registry import case, needs_background_renewals, not_for
+from tests.support.expect import FENCE, TOKEN, above, between, containing, eventually, expect
 
 RELEASE = "/v1/locks/release"
 WARNING = "waits for itself"

@@ -4,10 +4,10 @@ import threading
 import time
 
 from tests.clients.conformance.answers import ACQUIRE, CANCEL
+from tests.clients.conformance.registry import case
 from tests.support.cluster import Waiter
 from tests.support.expect import FENCE, above, between, eventually, expect
 from tests.support.link import SlowLink
-from tests.clients.conformance.registry import case
 
 POLL_MS = 5_000
 

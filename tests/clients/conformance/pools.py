@@ -8,11 +8,11 @@ import re
 import threading
 
 from tests.clients.conformance.answers import ACQUIRE
-from tests.support.cluster import Waiter
-from tests.support.expect import FENCE, TOKEN, above, containing, expect
 from tests.clients.conformance.owners import WARNING
 from tests.clients.conformance.registry import case, not_for
 from tests.clients.conformance.terms import expect_refusals, having
+from tests.support.cluster import Waiter
+from tests.support.expect import FENCE, TOKEN, above, containing, expect
 
 
 def pool_of(t, size):

@@ -1,6 +1,4 @@
-"""The list of the cases that share one cluster, and the languages that a case leaves out."""
-
-CASES = []
+"""The marks of a case, and the languages that it leaves out."""
 
 
 class LeftOut(Exception):
@@ -8,8 +6,15 @@ class LeftOut(Exception):
 
 
 def case(function):
-    CASES.append(function)
+    """Makes a test of a function that takes a `Setting`. It shares its cluster with the other cases."""
+    function.__test__ = True
     return function
+
+
+def disturbing_case(function):
+    """A case that may kill or stop nodes. It has a cluster to itself."""
+    function.is_disturbing = True
+    return case(function)
 
 
 def not_for(*languages, because):

@@ -6,12 +6,12 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.clients.conformance.registry import LeftOut
 from tests.support.cluster import Cluster, is_ready
 from tests.support.command_line import CommandLine
 from tests.support.driver import Driver
 from tests.support.expect import Like, expect
 from tests.support.link import Hole, Link, Tunnel, WebServer
-from tests.clients.conformance.registry import LeftOut
 
 
 @dataclass

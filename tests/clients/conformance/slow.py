@@ -6,8 +6,8 @@ import time
 
 from tests.clients.conformance.answers import ACQUIRE, RELEASE
 from tests.clients.conformance.cases import trusting
-from tests.support.expect import FENCE, TOKEN, above, between, eventually, expect
 from tests.clients.conformance.registry import case, not_for
+from tests.support.expect import FENCE, TOKEN, above, between, eventually, expect
 
 # Seconds. Clients start a second try after one.
 SLOW = 1.5

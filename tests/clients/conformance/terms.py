@@ -11,8 +11,8 @@ A holder's `limit` is null if it has none. For a wrong argument, a driver answer
 """
 
 from tests.clients.conformance.answers import ACQUIRE
-from tests.support.expect import FENCE, TOKEN, Like, Unexpected, above, containing, eventually, expect
 from tests.clients.conformance.registry import case
+from tests.support.expect import FENCE, TOKEN, Like, Unexpected, above, containing, eventually, expect
 
 
 def having(**fields):

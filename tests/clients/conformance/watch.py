@@ -16,8 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from tests.clients.conformance.cases import trusting
-from tests.support.expect import Like, containing, eventually, expect
 from tests.clients.conformance.registry import case, not_for
+from tests.support.expect import Like, containing, eventually, expect
 
 WATCH = "/v1/locks/watch"
 # Characters that mean something in a URL or in JSON, and one that ends a line in some languages.

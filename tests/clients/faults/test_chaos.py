@@ -1,30 +1,29 @@
-#!/usr/bin/env python3
 """Clients of all languages and Redis clients share twenty locks while nodes are killed, stopped and restarted.
-
-    tests/conformance/chaos.py --seconds 60
 
 Some of the native clients are stopped for a while, too. What their guards said of themselves, and what the Redis clients
 may count on, becomes a history for the checker of lockstead-chaos. That finds two that counted on one lock at the same
-time, and fences that don't rise. It needs that program and `lockstead`, as `cargo build --workspace` leaves them.
+time, and fences that don't rise.
 """
 
-import argparse
 import itertools
-import json
 import random
-import subprocess
-import sys
-import tempfile
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
+from contextlib import ExitStack
+
+import pytest
 
 from tests.support.cluster import Cluster, Node
-from tests.support.driver import LANGUAGES, PROGRAM, Driver, command_of
+from tests.support.commands import run
+from tests.support.driver import Driver
+from tests.support.history import History
+from tests.support.languages import LANGUAGES, TOOLS
+from tests.support.product import under_test
 from tests.support.redis_clients import RedisClient
 from tests.support.redisson_clients import RedissonClient
 
+SECONDS = 60
 LOCKS = [f"chaos/{number}" for number in range(20)]
 CLIENTS_OF_EACH, REDIS_CLIENTS = 4, 8
 REDIS_KINDS = {"redis": RedisClient, "redisson": RedissonClient}
@@ -89,43 +88,32 @@ def disturb(cluster, drivers, until):
     return done
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("languages", nargs="*", metavar="LANGUAGE", help=f"of {', '.join(LANGUAGES)} [default: all]")
-    parser.add_argument("--seconds", type=float, default=60, metavar="N", help="how long [default: %(default)s]")
-    parser.add_argument("--bin", type=Path, default=PROGRAM, help="the program [default: %(default)s]")
-    parser.add_argument("--history", type=Path, metavar="FILE", help="where to leave what was seen")
-    args = parser.parse_args()
-    languages, binary = args.languages or LANGUAGES, args.bin.absolute()
-    with tempfile.TemporaryDirectory(prefix="lockstead-conformance-") as folder:
-        folder = Path(folder)
-        commands = {language: command_of(language, binary, folder) for language in languages}
-        cluster, history = Cluster(3, binary, folder / "nodes", speaks_redis=True), History()
-        until = time.monotonic() + args.seconds
-        with ThreadPoolExecutor(len(languages) * CLIENTS_OF_EACH + len(REDIS_KINDS) * REDIS_CLIENTS) as pool:
-            drivers = [Driver(commands[language], cluster.endpoints) for language in languages * CLIENTS_OF_EACH]
-            working = [pool.submit(work, client, driver, history, until) for client, driver in enumerate(drivers)]
-            groups = {language: working[number :: len(languages)] for number, language in enumerate(languages)}
-            numbers = itertools.count(len(drivers))
-            for group, kind in REDIS_KINDS.items():
-                redis = [kind(next(numbers), cluster.redis_addresses, history) for _ in range(REDIS_CLIENTS)]
-                groups[group] = [pool.submit(client.work, LOCKS, until) for client in redis]
-            print(f"faults: {dict(disturb(cluster, drivers, until))}")
-        saved = args.history or folder / "history.jsonl"
-        history.save(saved)
-        cluster.end()
-        taken = {}
-        for group, clients in groups.items():
-            seen = sum((client.result() for client in clients), Counter())
-            print(f"{group}: {dict(seen)}")
-            taken[group] = seen["taken"]
-        native = sum(taken[language] for language in languages)
-        print(f"locks taken: {native} by native clients, {sum(taken.values()) - native} by Redis clients", flush=True)
-        checked = subprocess.run([binary.parent / "lockstead-chaos", "check", saved], check=False)
-        if idle := [group for group, count in taken.items() if count < max(args.seconds / 4, 1)]:
-            return f"{', '.join(idle)} took too few locks to mean anything"
-        return checked.returncode
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.full
+@pytest.mark.needs(*TOOLS.values())
+def test_no_two_clients_count_on_one_lock(program, driver_command, tmp_path):
+    commands = {language: driver_command(language) for language in LANGUAGES}
+    with ExitStack() as ends:
+        pool = ThreadPoolExecutor(len(LANGUAGES) * CLIENTS_OF_EACH + len(REDIS_KINDS) * REDIS_CLIENTS)
+        ends.enter_context(pool)
+        cluster = ends.enter_context(Cluster(3, program, tmp_path / "nodes", speaks_redis=True))
+        history = History()
+        drivers = [Driver(commands[language], cluster.endpoints) for language in LANGUAGES * CLIENTS_OF_EACH]
+        for driver in drivers:
+            ends.callback(driver.kill)
+        until = time.monotonic() + SECONDS
+        working = [pool.submit(work, client, driver, history, until) for client, driver in enumerate(drivers)]
+        groups = {language: working[number :: len(LANGUAGES)] for number, language in enumerate(LANGUAGES)}
+        numbers = itertools.count(len(drivers))
+        for group, kind in REDIS_KINDS.items():
+            redis = [kind(next(numbers), cluster.redis_addresses, history) for _ in range(REDIS_CLIENTS)]
+            groups[group] = [pool.submit(client.work, LOCKS, until) for client in redis]
+        print(f"faults: {dict(disturb(cluster, drivers, until))}")
+        pool.shutdown()
+    history.save(tmp_path / "history.jsonl")
+    taken = {}
+    for group, clients in groups.items():
+        seen = sum((client.result() for client in clients), Counter())
+        print(f"{group}: {dict(seen)}")
+        taken[group] = seen["taken"]
+    run(under_test().chaos, "check", tmp_path / "history.jsonl")
+    assert min(taken.values()) >= SECONDS / 4, "some clients took too few locks to mean anything"

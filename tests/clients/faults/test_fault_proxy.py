@@ -1,34 +1,29 @@
-#!/usr/bin/env python3
 """All clients take locks through proxies that delay, cut, drop and repeat requests, and an oracle judges what came of it.
-
-    tests/conformance/fault_proxy.py --calls 20000     a fresh seed
-    tests/conformance/fault_proxy.py go cli --seed 7   two clients; a seed fixes the calls and faults, but not their timing
 
 No node fails and no client dies. So the oracle takes as a finding: two holders, a lost lock, an error, a call that
 overruns its time or stalls at a free lock, and an orphan, which is a hold that expires. It only counts the orphans that
-docs/guarantees.md allows. The exit code is 1 if there is a finding.
+docs/guarantees.md allows. A seed fixes the calls and faults, but not their timing.
 """
 
-import argparse
 import itertools
 import json
 import random
 import subprocess
-import sys
-import tempfile
 import time
 from collections import Counter, defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
-from pathlib import Path
 
-from tests.support.cluster import Cluster
+import pytest
+
 from tests.support.command_line import CommandLine
-from tests.support.driver import PROGRAM, Driver, command_of
+from tests.support.driver import Driver
 from tests.support.expect import eventually
 from tests.support.faulty_link import FaultyLink
-from run import CLIENTS, allow_open_files
+from tests.support.languages import CLIENTS, TOOLS
+
+pytestmark = pytest.mark.needs(*TOOLS.values())
 
 # All in seconds.
 TTL, TIMEOUT, LAST_TRY, POLL = 12, 30, 6, 5
@@ -185,19 +180,18 @@ def watch_expiries(binary, cluster, folder, ends):
     return expiries
 
 
-def run(args, folder, oracle):
-    """Returns how often each fault was injected."""
-    binary = args.bin.absolute()
-    commands = {language: command_of(language, binary, folder) for language in args.languages}
+def run(binary, cluster, driver_command, folder, seed, calls):
+    commands = {language: driver_command(language) for language in CLIENTS}
+    oracle = Oracle()
     with ExitStack() as ends:
-        cluster = Cluster(3, binary, folder / "nodes")
-        ends.callback(cluster.end)
         expiries, workers = watch_expiries(binary, cluster, folder, ends), []
-        for language, number in itertools.product(args.languages, range(WORKERS_OF_EACH)):
-            workers.append(Worker(language, commands[language], f"{args.seed}/{language}/{number}", cluster, oracle))
+        for language, number in itertools.product(CLIENTS, range(WORKERS_OF_EACH)):
+            workers.append(Worker(language, commands[language], f"{seed}/{language}/{number}", cluster, oracle))
             ends.callback(lambda worker=workers[-1]: worker.driver.kill())
+            for link in workers[-1].links:
+                ends.callback(link.close)
         with ThreadPoolExecutor(len(workers)) as pool:
-            list(pool.map(lambda worker: worker.work(lambda: oracle.calls.total() >= args.calls), workers))
+            list(pool.map(lambda worker: worker.work(lambda: oracle.calls.total() >= calls), workers))
         links = [link for worker in workers for link in worker.links]
         for link in links:
             link.settle()
@@ -205,30 +199,18 @@ def run(args, folder, oracle):
         for hold in expiries():
             oracle.judge_orphan(hold, passages)
     oracle.find_two_holders()
-    return Counter(fault for link in links for fault in link.faults)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("languages", nargs="*", metavar="LANGUAGE", help=f"of {', '.join(CLIENTS)} [default: all]")
-    parser.add_argument("--calls", type=int, default=2_000, metavar="N", help="in all [default: %(default)s]")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**9), metavar="N", help="[default: a fresh one]")
-    parser.add_argument("--bin", type=Path, default=PROGRAM, help="the program [default: %(default)s]")
-    args = parser.parse_args()
-    args.languages = args.languages or CLIENTS
-    if unknown := set(args.languages) - set(CLIENTS):
-        parser.error(f"no such language: {', '.join(sorted(unknown))}")
-    allow_open_files()
-    print(f"seed {args.seed}", flush=True)
-    oracle, begun = Oracle(), time.monotonic()
-    with tempfile.TemporaryDirectory(prefix="lockstead-conformance-") as folder:
-        faults = run(args, Path(folder), oracle)
-    print(f"{oracle.calls.total()} calls in {time.monotonic() - begun:.0f} s: {dict(oracle.calls)}")
+    faults = Counter(fault for link in links for fault in link.faults)
+    print(f"{oracle.calls.total()} calls: {dict(oracle.calls)}")
     print(f"{faults.total()} faults: {dict(faults)}")
     print(f"orphans that are allowed: {dict(oracle.allowed)}")
-    print(*oracle.findings, f"{len(oracle.findings)} findings", sep="\n")
-    return bool(oracle.findings)
+    assert faults
+    assert not oracle.findings, "\n".join(oracle.findings)
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_a_short_run_has_no_finding(program, cluster, driver_command, tmp_path):
+    run(program, cluster, driver_command, tmp_path, seed=1, calls=200)
+
+
+@pytest.mark.full
+def test_a_long_run_with_a_fresh_seed_has_no_finding(program, cluster, driver_command, tmp_path, fresh_seed):
+    run(program, cluster, driver_command, tmp_path, seed=fresh_seed, calls=10_000)
