@@ -1,7 +1,7 @@
 // Measures the time from the start of a navigation until the first screen, the overview, is painted, in a new tab.
 // Then it measures the latency of renewals at one node, without and with open pages.
 //
-//   .ci/page bench [LOCKS]        100,000 locks by default
+//   python3 -m tests.bench page
 
 import { launchBrowser, newContext } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
@@ -11,13 +11,7 @@ const RENEWING_MS = 5000;
 /** The search finds nothing, so it reads as many names as it may. */
 const VIEWS = ["overview", "locks", "locks?q=nothing", "activity", "cluster"];
 
-const count = Number(process.argv[2] ?? 100_000);
-if (!Number.isInteger(count) || count < 1) {
-  console.error(
-    `bench: the number of locks must be a positive integer, not "${process.argv[2]}"`,
-  );
-  process.exit(2);
-}
+const count = Number(process.argv[2]);
 
 const [browser, cluster] = await Promise.all([
   launchBrowser(),

@@ -1,4 +1,4 @@
-// Chromium, for the page's tests and scripts. `.ci/page` installs it, playwright-core and axe-core.
+// Chromium, for the page's tests and scripts. browser.py provides it, playwright-core and axe-core.
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 // Unlike `import`, `require` looks in NODE_PATH.
 const { chromium } = createRequire(import.meta.url)("playwright-core");
 
-const UI = new URL("../../crates/lockstead-server/ui/", import.meta.url);
+const UI = new URL("../../../crates/lockstead-server/ui/", import.meta.url);
 
 export function launchBrowser() {
   const executablePath = process.env.PATH.split(delimiter)

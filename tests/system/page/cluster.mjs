@@ -1,121 +1,76 @@
-// A real cluster for the page's tests and scripts. `.ci/page` names the program in LOCKSTEAD.
+// A real cluster for the page's tests and scripts. Its nodes come from nodes.py, whose command browser.py provides.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 
-const READY_TIMEOUT_MS = 60_000;
 const BATCH_SIZE = 256;
 
-const program =
-  process.env.LOCKSTEAD ??
-  assert.fail("LOCKSTEAD is not set: run this through .ci/page");
+const [python, ...words] = JSON.parse(
+  process.env.LOCKSTEAD_TEST_NODES ??
+    assert.fail("Run this through Python, as in: pytest tests/system/page"),
+);
 const run = promisify(execFile);
 
 // The test runner ends a file that takes too long with this signal. An exit also ends the nodes.
 process.on("SIGTERM", () => process.exit(1));
 
 export class Cluster {
-  #directory = mkdtempSync(join(tmpdir(), "lockstead-page-"));
-  #certificates = join(this.#directory, "certs");
-  #processes = new Map();
-  #ports = [];
-  #secure = false;
-  #options = {};
+  #child = spawn(python, words, { stdio: ["pipe", "pipe", "inherit"] });
+  #exited = once(this.#child, "exit");
+  #responses = createInterface(this.#child.stdout)[Symbol.asyncIterator]();
+  #description;
+  #running;
   /** The ids of the nodes. */
   ids = [];
 
   /** Starts a cluster, and waits until all nodes are ready. `options` are those of `lockstead serve`. */
   static async start({ nodes = 3, secure = false, options = {} } = {}) {
     const cluster = new Cluster();
-    process.on("exit", () => cluster.#remove());
+    cluster.#description = await cluster.#request({
+      size: nodes,
+      speaks_tls: secure,
+      options: Object.entries(options).map(
+        ([name, value]) => `--${name}=${value}`,
+      ),
+    });
     cluster.ids = Array.from({ length: nodes }, (_, index) => index + 1);
-    cluster.#ports = await freePorts(2 * nodes);
-    cluster.#secure = secure;
-    cluster.#options = options;
-    if (secure)
-      await run(program, [
-        "cert",
-        "new",
-        cluster.#certificates,
-        "--node",
-        "127.0.0.1",
-      ]);
-    await Promise.all(cluster.ids.map((id) => cluster.startNode(id)));
+    cluster.#running = new Set(cluster.ids);
     return cluster;
   }
 
   url(id = 1) {
-    return `${this.#secure ? "https" : "http"}://${this.#address(id)}`;
+    return this.#description.urls[id - 1];
   }
 
-  /** Starts a node, for the first time or again, and waits until it is ready. */
-  async startNode(id) {
-    const options = {
-      "node-id": id,
-      "data-dir": join(this.#directory, `node-${id}`),
-      listen: this.#address(id),
-      "peer-listen": this.#address(this.ids.length + id),
-      bootstrap: true,
-      ...this.#options,
-      ...(this.ids.length > 1 && {
-        join: this.ids.map((other) => this.#address(other)).join(","),
-      }),
-      ...(this.#secure && { "tls-dir": join(this.#certificates, "127.0.0.1") }),
-    };
-    const flags = Object.entries(options).map(
-      ([name, value]) => `--${name}=${value}`,
-    );
-    const node = spawn(program, ["serve", ...flags]);
-    this.#processes.set(id, node);
-    let output = "";
-    await new Promise((resolve, reject) => {
-      const read = (chunk) => {
-        output += chunk;
-        if (/^ready:/m.test(output)) resolve();
-      };
-      node.stdout.on("data", read);
-      node.stderr.on("data", read);
-      node.on("error", reject);
-      setTimeout(
-        () => reject(new Error(`node ${id} is not ready:\n${output}`)),
-        READY_TIMEOUT_MS,
-      ).unref();
-      node.on("close", () => reject(new Error(`node ${id} ended:\n${output}`)));
-    });
+  /** Starts nodes that were killed, and waits until they are ready. */
+  async startNodes(ids) {
+    await this.#request({ start: ids });
+    for (const id of ids) this.#running.add(id);
   }
 
   async kill(id) {
-    const node = this.#processes.get(id);
-    this.#processes.delete(id);
-    if (node.kill("SIGKILL")) await once(node, "exit");
+    this.#running.delete(id);
+    await this.#request({ kill: id });
   }
 
   async stop() {
-    await Promise.all([...this.#processes.keys()].map((id) => this.kill(id)));
+    this.#child.stdin.end();
+    await this.#exited;
   }
 
   /** Runs the command line as the administrator, and gives its output. */
   async cli(...args) {
-    const env = {
-      PATH: process.env.PATH,
-      LOCKSTEAD_ENDPOINTS: this.ids.map((id) => this.url(id)).join(","),
-    };
-    if (this.#secure) {
-      env.LOCKSTEAD_CA = join(this.#certificates, "ca.pem");
-      env.LOCKSTEAD_CERT = join(this.#certificates, "admin.pem");
-    }
+    const { program, variables } = this.#description;
+    const env = { PATH: process.env.PATH, ...variables };
     return (await run(program, args, { env })).stdout.trim();
   }
 
   /** Calls a node that runs, with a POST if there is a body. Only without TLS. */
   async call(path, body) {
-    const [id] = this.#processes.keys();
+    const [id] = this.#running;
     const post = {
       method: "POST",
       headers: { "content-type": "application/json" },
@@ -131,9 +86,11 @@ export class Cluster {
     return this.call("/v1/locks/acquire", { name, ttl_ms: 600_000, ...fields });
   }
 
-  /** Begins a wait that lasts until the cluster stops. */
+  /** Begins a wait that lasts until the cluster stops. On a busy machine, that takes more than one request. */
   wait(name, fields) {
-    this.acquire(name, { wait_ms: 290_000, ...fields }).catch(() => {});
+    this.acquire(name, { wait_ms: 290_000, ...fields }).catch((error) => {
+      if (error.message.includes('"code":"held"')) this.wait(name, fields);
+    });
   }
 
   /** Each program takes its lock, and then waits for that of the next. */
@@ -167,29 +124,11 @@ export class Cluster {
     return JSON.parse(await this.cli("status", "--json")).leader;
   }
 
-  #address(number) {
-    return `127.0.0.1:${this.#ports[number - 1]}`;
+  async #request(request) {
+    const line = JSON.stringify(request);
+    this.#child.stdin.write(`${line}\n`);
+    const { done, value } = await this.#responses.next();
+    assert.ok(!done, `nodes.py has failed at ${line}`);
+    return JSON.parse(value);
   }
-
-  #remove() {
-    for (const node of this.#processes.values()) node.kill("SIGKILL");
-    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 3 });
-  }
-}
-
-/** Ports below those that the system gives to outgoing connections, so that a killed node gets its own back. */
-async function freePorts(count) {
-  const ports = new Set();
-  while (ports.size < count) {
-    const port = 20_000 + Math.floor(Math.random() * 12_000);
-    const server = createServer().listen(port, "127.0.0.1");
-    try {
-      await once(server, "listening");
-      await once(server.close(), "close");
-      ports.add(port);
-    } catch (error) {
-      if (error.code !== "EADDRINUSE") throw error;
-    }
-  }
-  return [...ports];
 }

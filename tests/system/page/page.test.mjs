@@ -1,4 +1,4 @@
-// The built-in web page, in Chromium, against real nodes. Run it with `.ci/page`.
+// The built-in web page, in Chromium, against real nodes. test_page.py runs it.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -432,7 +432,7 @@ describe("losing a key or a node", { concurrency: true }, () => {
       ).getAttribute("href");
       assert.equal(offered, `${cluster.url(other)}/ui#/locks?q=failover/`);
 
-      await Promise.all([own, other].map((id) => cluster.startNode(id)));
+      await cluster.startNodes([own, other]);
       await isLive(page);
       assert.equal(await page.getByText("The data below is old").count(), 0);
     };

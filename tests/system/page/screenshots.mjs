@@ -1,6 +1,6 @@
 // Fills a cluster with plausible data, and takes pictures of every view: light, dark, and on a phone.
 //
-//   .ci/page screenshots FOLDER
+//   python3 -m tests.system.page.screenshots [FOLDER]
 //
 // docs/images/locks.png is overview-light.png.
 
@@ -17,7 +17,7 @@ const LOOKS = {
 };
 const ODD_NAME = `x/\u202eשלום <b>#?%\n${"long".repeat(30)} `;
 
-const folder = process.argv[2] ?? "target/screenshots";
+const folder = process.argv[2];
 const [browser, cluster, secure] = await Promise.all([
   launchBrowser(),
   Cluster.start({ options: { "cluster-name": "prod-eu" } }),

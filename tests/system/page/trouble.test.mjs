@@ -1,4 +1,4 @@
-// The page in a large cluster in which a few things are wrong. Run it with `.ci/page`.
+// The page in a large cluster in which a few things are wrong. test_page.py runs it.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
