@@ -9,7 +9,7 @@ import time
 
 from tests.support.cluster import Cluster, Node
 from tests.support.expect import Unexpected, eventually
-from tests.system.soak.samples import metrics_of
+from tests.support.metrics import metrics_of
 
 DOWN_SECONDS, EXIT_SECONDS_MAX = 2, 60
 # That fault shortens the log by force. In the windows between, a log that no node shortens grows beyond its bound.

@@ -1,8 +1,13 @@
-"""The samples of a soak as an SVG. It has no background, and its colours suit light and dark pages."""
+"""The samples of a soak as an SVG. It has no background, and its colours suit light and dark pages.
 
+usage: python3 -m tests.system.soak.plot samples.csv >soak.svg
+"""
+
+import csv
 import io
 import math
 import re
+import sys
 from collections.abc import Sequence
 from statistics import median
 
@@ -79,3 +84,14 @@ def shrink(svg: str) -> str:
     """Rounds the coordinates of paths to a tenth of a point, and leaves the font to the browser."""
     svg = re.sub(r' d="[^"]*"', lambda path: re.sub(r"(\.\d)\d+", r"\1", path[0]).replace(" \n", ""), svg)
     return re.sub(r"'DejaVu Sans',[^;\"]*sans-serif", "sans-serif", svg)
+
+
+def main(path: str) -> None:
+    with open(path, newline="") as file:
+        rows = list(csv.DictReader(file))
+    columns = {name: [float(row[name]) for row in rows] for name in rows[0] if name != "fault"}
+    sys.stdout.write(draw(columns, [row["fault"] for row in rows]))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,13 +1,16 @@
 """The samples of a soak, one after each window, and their file."""
 
 import csv
-import http.client
 import os
-from contextlib import closing
+import subprocess
 from pathlib import Path
 
 from tests.support.cluster import Node
+from tests.support.metrics import metrics_of
+from tests.support.product import ROOT
+from tests.support.tools import Pypi
 
+MATPLOTLIB = Pypi("matplotlib==3.11.2")
 MIB = 1 << 20
 # The column of each metric, and its unit.
 COLUMNS = {
@@ -20,14 +23,6 @@ COLUMNS = {
     "lockstead_snapshots_built_total": ("snapshots", 1),
     "lockstead_term": ("term", 1),
 }
-
-
-def metrics_of(node: Node) -> dict[str, float]:
-    """Those without labels."""
-    with closing(http.client.HTTPSConnection(node.address, timeout=30, context=node.certificates.context)) as asked:
-        asked.request("GET", "/metrics")
-        lines = asked.getresponse().read().decode().splitlines()
-    return {line.split()[0]: float(line.split()[1]) for line in lines if not line.startswith("#") and "{" not in line}
 
 
 def measure(nodes: list[Node]) -> dict[str, float]:
@@ -60,3 +55,8 @@ class Samples:
         self.faults.append(fault)
         for column, value in values.items():
             self.columns.setdefault(column, []).append(value)
+
+    def plot(self) -> str:
+        """An SVG. Another process draws it, because pytest's own Python need not have matplotlib."""
+        command = [MATPLOTLIB.folder / "bin/python", "-m", "tests.system.soak.plot", self.path]
+        return subprocess.check_output(command, cwd=ROOT, text=True)

@@ -3,6 +3,7 @@
 import random
 
 import pytest
+
 from tests.system.soak.growth import SAMPLES_MIN, Tolerance, trend
 from tests.system.soak.limits import tolerances
 

@@ -11,17 +11,22 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 
 import lockstead
-from chaos import LOCKS, REDIS_KINDS, History
+
 from tests.support.cluster import Cluster
 from tests.support.expect import Unexpected, expect
+from tests.support.history import History
 from tests.support.redis_clients import RedisClient, encode, read_reply
+from tests.support.redisson_clients import RedissonClient
 
 # lockstead-chaos begins the names of its locks and jobs with this.
 CHAOS_PREFIX = "chaos "
 POOL, POOL_CLIENTS, POOL_TTL_MS = [f"pool/{number}" for number in range(3)], 4, 10_000
+REDIS_LOCKS = [f"chaos/{number}" for number in range(20)]
+REDIS_KINDS = {"redis": RedisClient, "redisson": RedissonClient}
 REDIS_CLIENTS_OF_EACH = 3
 BATCH, NAMES_PER_SECOND = 250, 1_000
 QUESTIONS = ["locks/top", "locks/waiting", "locks/list?prefix=chaos", "locks/history?prefix=once", "jobs"]
@@ -47,6 +52,13 @@ class Workload:
         for name, kind in [*REDIS_KINDS.items()] * REDIS_CLIENTS_OF_EACH:
             client = kind(len(self.workers), cluster.redis_addresses, History(), self.connect_redis)
             self.workers.append(partial(use_redis, name, client))
+
+    def close(self) -> None:
+        """Ends the threads that would otherwise go on calling the nodes during later tests."""
+        for watch in self.lasting_watches:
+            watch.events.close()
+        with suppress(lockstead.NotHolder, lockstead.Unavailable):
+            self.lasting_lock.release()
 
     def end_window(self) -> list[Counter[str]]:
         """Returns what the lasting watches have seen. Each window has new jobs, whose records would stay for ever."""
@@ -156,7 +168,7 @@ class Workload:
 
 def use_redis(name: str, client: RedisClient, history: History, until: float) -> Counter[str]:
     client.history, client.seen = history, Counter()
-    return Counter({f"{name} locks": client.work(LOCKS, until)["taken"]})
+    return Counter({f"{name} locks": client.work(REDIS_LOCKS, until)["taken"]})
 
 
 class Watcher:
@@ -165,10 +177,11 @@ class Watcher:
     def __init__(self, node: int, client: lockstead.Client) -> None:
         self.node = node
         self.seen, self.counting = Counter(dict.fromkeys(WATCH_KINDS, 0)), threading.Lock()
-        threading.Thread(target=self.follow, args=[client], daemon=True).start()
+        self.events = client.watch_prefix(CHAOS_PREFIX)
+        threading.Thread(target=self.follow, daemon=True).start()
 
-    def follow(self, client: lockstead.Client) -> None:
-        for event in client.watch_prefix(CHAOS_PREFIX):
+    def follow(self) -> None:
+        for event in self.events:
             with self.counting:
                 self.seen["watch events"] += 1
                 self.seen["owners"] += event.type == "held" and bool(event.hold.get("owner"))

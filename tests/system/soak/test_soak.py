@@ -1,33 +1,36 @@
-#!/usr/bin/env python3
 """Runs all kinds of work on three nodes with TLS, under faults, and fails if their use of resources keeps growing.
 
 The run is a series of windows of 20 s. Each has one fault, is checked by itself, and ends with a sample. So the soak
 needs no more memory for a day than for an hour, apart from the samples. It fails at once at a violation, at a node that
 exits, at a log beyond its bound, and at a kind of work that has stopped. Growth and slower work are judged at the end,
 by the rules in growth.py and progress.py.
+
+SOAK_MINUTES says how long (6), but a run has at least 12 windows. `pytest -s` shows each sample at once. The samples, their
+plot and the evidence of a failure go to target/soak.
 """
 
-import argparse
+import os
 import shutil
-import signal
-import sys
 import time
+from contextlib import closing
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
-ROOT = Path(__file__).resolve().parents[2]
-from tests.system.soak import plot
-from chaos import History
-from tests.system.soak.checker import Checker
+import pytest
+
 from tests.support.cluster import Cluster
 from tests.support.expect import Unexpected
+from tests.support.history import History
+from tests.support.product import ROOT, TARGET, cargo, under_test
+from tests.system.soak.checker import Checker
 from tests.system.soak.growth import SAMPLES_MIN, trend
 from tests.system.soak.limits import tolerances
 from tests.system.soak.nemesis import Nemesis
 from tests.system.soak.progress import Progress
-from tests.system.soak.samples import Samples, measure
+from tests.system.soak.samples import MATPLOTLIB, Samples, measure
 from tests.system.soak.workload import Workload
+
+pytestmark = [pytest.mark.full, pytest.mark.needs(MATPLOTLIB)]
 
 WINDOW_SECONDS, FAULT_AFTER_SECONDS, WORKER_LATE_SECONDS_MAX = 20, 5, 120
 # Small bounds, so that the history and the log reach them in the warm-up.
@@ -36,6 +39,9 @@ NODE_OPTIONS = [f"--history-bytes={1 << 20}", f"--snapshot-bytes={1 << 20}", f"-
 LOG_MIB_MAX = 4 + 2 * 1 + 2
 # These fill the ring of 65,536 events and sled's cache of 8 MiB, and make the store reuse its segments.
 WARM_UP_NAMES = 200_000
+# How late anything may be.
+NOISE_MS = 1_000
+RESULTS = TARGET / "soak"
 
 
 class Soak:
@@ -86,14 +92,12 @@ def expect_no_growth(samples: Samples) -> None:
         raise Unexpected(f"keeps growing: {', '.join(growing)}")
 
 
-def soak_in(folder: Path, args: argparse.Namespace, samples: Samples) -> None:
-    checker = Checker(args.chaos.absolute(), folder / "last-window", args.noise_ms)
-    cluster = Cluster(
-        3, args.bin.absolute(), folder / "nodes", speaks_tls=True, speaks_redis=True, options=NODE_OPTIONS
-    )
+def soak_in(folder: Path, program: Path, checker: Checker, minutes: int, samples: Samples) -> None:
+    cluster = Cluster(3, program, folder, speaks_tls=True, speaks_redis=True, options=NODE_OPTIONS)
     try:
         soak = Soak(cluster, checker, samples)
-        soak.run(args.minutes)
+        with closing(soak.workload):
+            soak.run(minutes)
         print("done:", soak.work)
         expect_no_growth(samples)
         if slowed := soak.work.slowed():
@@ -108,41 +112,35 @@ def soak_in(folder: Path, args: argparse.Namespace, samples: Samples) -> None:
         cluster.end()
 
 
-def main() -> str | None:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("bin", type=Path, help="the program lockstead")
-    parser.add_argument("chaos", type=Path, help="the program lockstead-chaos")
-    parser.add_argument("--minutes", type=int, required=True, help=f"how long; never less than {SAMPLES_MIN} windows")
-    parser.add_argument("--out", type=Path, required=True, help="for samples.csv, soak.svg and, after a failure, logs")
-    parser.add_argument("--noise-ms", type=int, default=1_000, help="how late anything may be [default: %(default)s]")
-    args = parser.parse_args()
-    if args.minutes < 1:
-        parser.error("--minutes must be at least 1")
-    for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
-        signal.signal(number, lambda number, _: sys.exit(128 + number))
-    picture, evidence = args.out / "soak.svg", args.out / "failure"
-    args.out.mkdir(parents=True, exist_ok=True)
+def release_build() -> Path:
+    """The tolerances are made for this build."""
+    tree = under_test().tree
+    target = TARGET if tree == ROOT else tree / "target"
+    cargo(tree, "build", "--release", "--package=lockstead", f"--target-dir={target}")
+    return target / "release/lockstead"
+
+
+def test_under_faults_no_rule_breaks_no_work_stalls_and_nothing_keeps_growing(tmp_path: Path) -> None:
+    minutes = int(os.environ.get("SOAK_MINUTES") or 6)
+    assert minutes >= 1, "SOAK_MINUTES must be at least 1"
+    program = under_test().given_program or release_build()
+    checker = Checker(under_test().chaos, tmp_path / "last-window", NOISE_MS)
+
+    picture = RESULTS / "soak.svg"
+    evidence = RESULTS / "failure"
+    RESULTS.mkdir(parents=True, exist_ok=True)
     picture.unlink(missing_ok=True)
     shutil.rmtree(evidence, ignore_errors=True)
-    samples = Samples(args.out / "samples.csv")
-    with TemporaryDirectory(prefix="lockstead-soak-") as folder:
-        try:
-            soak_in(Path(folder), args, samples)
-        except Exception as error:
-            shutil.copytree(Path(folder, "last-window"), evidence)
-            for log in Path(folder).glob("nodes/*.log"):
-                shutil.copy(log, evidence)
-            error.add_note(f"The nodes' logs and the last window are in {evidence}")
-            if not isinstance(error, Unexpected):
-                raise
-            return "\n".join([f"soak: FAILED: {error}", *error.__notes__])
-        finally:
-            if samples:
-                picture.write_text(plot.draw(samples.columns, samples.faults))
-                print(f"see {picture} and {samples.path}")
-    print("soak: no violation, and nothing keeps growing")
-    return None
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+    samples = Samples(RESULTS / "samples.csv")
+    try:
+        soak_in(tmp_path / "nodes", program, checker, minutes, samples)
+    except Exception as error:
+        shutil.copytree(checker.folder, evidence)
+        for log in tmp_path.glob("nodes/*.log"):
+            shutil.copy(log, evidence)
+        error.add_note(f"The nodes' logs and the last window are in {evidence}")
+        raise
+    finally:
+        if samples:
+            picture.write_text(samples.plot())
+            print(f"see {picture} and {samples.path}")

@@ -1,25 +1,26 @@
-#!/usr/bin/env python3
-"""Runs fifty scheduled jobs on three hosts for twenty periods, through a rolling restart of the nodes.
+"""Fifty scheduled jobs on three hosts for twenty periods, through a rolling restart of the nodes.
 
 Some jobs are in trouble. `job list`, `history` and Prometheus with the project's alerts must each name exactly those.
 It takes eight minutes, because the alert waits for five.
 """
 
-import argparse
 import json
 import os
 import subprocess
-import sys
 import time
 from collections import defaultdict
 from contextlib import ExitStack
-from pathlib import Path
-from tempfile import TemporaryDirectory
 from urllib.request import ProxyHandler, build_opener
 
+import pytest
+
 from tests.support.cluster import Cluster
-from tests.support.ports import LOOPBACK, free_port
 from tests.support.expect import eventually
+from tests.support.ports import LOOPBACK, free_port
+from tests.support.product import under_test
+from tests.support.tools import PROMETHEUS
+
+pytestmark = [pytest.mark.full, pytest.mark.needs(PROMETHEUS)]
 
 PERIOD_S, PERIODS = 20, 20
 EVERY_PERIOD = f"*/{PERIOD_S} * * * * *"
@@ -36,12 +37,6 @@ JOBS = {
 }
 
 
-def check(what, found, expected):
-    print(f"{what}: {found if len(found) < 10 else len(found)}", flush=True)
-    if found != expected:
-        sys.exit(f"night: expected {expected}, found {found}")
-
-
 class Night:
     def __init__(self, binary, folder, stack):
         self.binary, self.folder, self.stack = binary, folder, stack
@@ -49,6 +44,8 @@ class Night:
         stack.callback(self.cluster.end)
         self.environment = {"PATH": os.environ["PATH"], "LOCKSTEAD_ENDPOINTS": self.cluster.endpoints}
         self.prometheus = f"{LOOPBACK}:{free_port()}"
+        # The beginnings of the periods in which every job was due.
+        self.periods = []
 
     def start(self, command, log, **more):
         with (self.folder / log).open("ab") as output:
@@ -60,16 +57,16 @@ class Night:
     def output(self, *arguments):
         return subprocess.run([self.binary, *arguments], env=self.environment, capture_output=True, check=False).stdout
 
-    def start_prometheus(self, program):
+    def start_prometheus(self):
         nodes = {"targets": [node.address for node in self.cluster.nodes], "labels": {"cluster": "main"}}
         settings = {
             "global": {"scrape_interval": "5s", "evaluation_interval": "5s"},
-            "rule_files": [str(Path(__file__).resolve().parents[2] / "deploy/prometheus/alerts.yml")],
+            "rule_files": [str(under_test().tree / "deploy/prometheus/alerts.yml")],
             "scrape_configs": [{"job_name": "lockstead", "static_configs": [nodes]}],
         }
         (self.folder / "prometheus.yml").write_text(json.dumps(settings))
         options = [f"--config.file={self.folder}/prometheus.yml", f"--storage.tsdb.path={self.folder}/metrics"]
-        self.start([program, *options, f"--web.listen-address={self.prometheus}"], "prometheus.log")
+        self.start(["prometheus", *options, f"--web.listen-address={self.prometheus}"], "prometheus.log")
 
     def start_hosts(self):
         """The host in Tokyo comes last. Only `utc-hours` has other periods there, and it is refused that job.
@@ -102,6 +99,8 @@ class Night:
     def run(self):
         self.start_hosts()
         first = (int(time.time()) // PERIOD_S + 1) * PERIOD_S
+        times = [time.gmtime(first + number * PERIOD_S) for number in range(PERIODS)]
+        self.periods = [time.strftime("%Y-%m-%dT%H:%M:%S.000Z", begins) for begins in times]
         time.sleep(first + 2.5 * PERIOD_S - time.time())
         self.output("job", "pause", "jobs/paused", "--reason=the database is being moved")
         for node in self.cluster.nodes:
@@ -110,41 +109,54 @@ class Night:
             self.cluster.until_ready()
             time.sleep(PERIOD_S / 2)
         time.sleep(first + (PERIODS - 0.1) * PERIOD_S - time.time())
-        check("job list --overdue", {job["name"] for job in self.jobs("--overdue")}, OVERDUE)
-        check("paused", {job["name"] for job in self.jobs() if job["paused"]}, {"jobs/paused"})
-        for node in self.cluster.nodes:
-            self.check_history(node, first)
-        eventually("the alerts fire", lambda: self.alerts() >= OVERDUE, within=120)
-        check("alerts", self.alerts(), OVERDUE)
-        refused = [host for host in HOSTS if "time zone UTC" in (self.folder / f"{host}.log").read_text()]
-        check("hosts that were told of their zone", refused, ["c"])
 
-    def check_history(self, node, first):
+    def history(self, node):
         command = ["history", "--prefix=jobs/", "--since=1h", "--json", f"--endpoints={node.url}"]
-        periods, failures = defaultdict(list), defaultdict(set)
-        for hold in json.loads(self.output(*command))["holds"]:
+        return json.loads(self.output(*command))["holds"]
+
+
+@pytest.fixture(scope="module")
+def night(program, tmp_path_factory):
+    """Its last period is nearly over. The nodes, the hosts and Prometheus still run."""
+    with ExitStack() as stack:
+        night = Night(program, tmp_path_factory.mktemp("night"), stack)
+        night.start_prometheus()
+        night.run()
+        yield night
+
+
+def test_exactly_the_jobs_in_trouble_are_overdue(night):
+    assert {job["name"] for job in night.jobs("--overdue")} == OVERDUE
+
+
+def test_a_pause_outlasts_the_restarts(night):
+    assert {job["name"] for job in night.jobs() if job["paused"]} == {"jobs/paused"}
+
+
+def test_each_node_knows_one_success_in_each_period_of_the_healthy_jobs(night):
+    for node in night.cluster.nodes:
+        periods = defaultdict(list)
+        for hold in night.history(node):
             if hold["result"] == "done":
                 periods[hold["name"]].append(hold["period"])
-            else:
+        once_in_each = {name for name, done in periods.items() if all(done.count(due) == 1 for due in night.periods)}
+        assert once_in_each == HEALTHY, f"at node {node.id}"
+
+
+def test_each_node_knows_how_the_other_runs_failed(night):
+    expected = {name: {("failed", 3)} for name in FAILING} | {"jobs/times-out": {("timed_out", None)}}
+    for node in night.cluster.nodes:
+        failures = defaultdict(set)
+        for hold in night.history(node):
+            if hold["result"] != "done":
                 failures[hold["name"]].add((hold["result"], hold["exit_code"]))
-        times = [time.gmtime(first + number * PERIOD_S) for number in range(PERIODS)]
-        wanted = [time.strftime("%Y-%m-%dT%H:%M:%S.000Z", begins) for begins in times]
-        once_in_each = {name for name, done in periods.items() if all(done.count(period) == 1 for period in wanted)}
-        check(f"jobs with one success in each period, by {node.address}", once_in_each, HEALTHY)
-        expected = {name: {("failed", 3)} for name in FAILING} | {"jobs/times-out": {("timed_out", None)}}
-        check("failures", dict(failures), expected)
+        assert failures == expected, f"at node {node.id}"
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("lockstead", type=Path)
-    parser.add_argument("prometheus", type=Path)
-    options = parser.parse_args()
-    with TemporaryDirectory() as folder, ExitStack() as stack:
-        night = Night(options.lockstead.resolve(), Path(folder), stack)
-        night.start_prometheus(options.prometheus)
-        night.run()
+def test_alerts_fire_for_exactly_the_overdue_jobs(night):
+    eventually("the alerts fire", lambda: night.alerts() >= OVERDUE, within=120)
+    assert night.alerts() == OVERDUE
 
 
-if __name__ == "__main__":
-    main()
+def test_only_the_host_in_another_time_zone_is_told_so(night):
+    assert [host for host in HOSTS if "time zone UTC" in (night.folder / f"{host}.log").read_text()] == ["c"]
