@@ -1,25 +1,17 @@
-#!/usr/bin/env python3
 """Asks a crowded cluster who waits and what is slow, and measures what the questions do to renewals.
 
-    tests/benchmarks/waits.py target/dist/lockstead
-
-This is a benchmark, not a test. Among many held locks, a quarter of the waiters queue for one hot lock, and the others for
+Among many held locks, a quarter of the waiters queue for one hot lock, and the others for
 a lock each. Three programs are in a deadlock. Two services with many threads keep each other waiting without one.
 """
 
-import argparse
 import contextlib
 import json
 import random
-import resource
 import socket
 import statistics
 import subprocess
-import sys
-import tempfile
 import threading
 import time
-from pathlib import Path
 
 from tests.support.cluster import Cluster
 from tests.support.expect import eventually
@@ -133,23 +125,14 @@ def measure(args, cluster):
     print(f"the services with {THREADS} threads were flagged in {sum(flagged)} of {len(flagged)} looks")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("program", type=Path)
+def add_options(parser):
     parser.add_argument("--locks", type=int, default=100_000, metavar="N", help="[default: %(default)s]")
     parser.add_argument("--waiters", type=int, default=2_000, metavar="N", help="[default: %(default)s]")
     parser.add_argument(
         "--lines", type=int, default=12, metavar="N", help="shown of each command [default: %(default)s]"
     )
-    args = parser.parse_args()
-    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
-    with tempfile.TemporaryDirectory(prefix="lockstead-waits-") as folder:
-        cluster = Cluster(3, args.program, Path(folder, "nodes"))
-        try:
-            measure(args, cluster)
-        finally:
-            cluster.end()
 
 
-if __name__ == "__main__":
-    main()
+def run(args, work):
+    with Cluster(3, args.program, work / "nodes") as cluster:
+        measure(args, cluster)

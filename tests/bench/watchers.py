@@ -1,23 +1,16 @@
-#!/usr/bin/env python3
 """Measures a node's memory while many clients watch it, some of which read nothing.
 
-    tests/benchmarks/watchers.py target/dist/lockstead
-
-This is a benchmark, not a test. All watchers are at one node of three. Those that read nothing watch all locks, and so
+All watchers are at one node of three. Those that read nothing watch all locks, and so
 does one that reads. The others watch one lock each, which is taken and released once every ten seconds.
 """
 
-import argparse
 import asyncio
 import contextlib
 import json
-import resource
 import socket
-import sys
-import tempfile
 import time
-from pathlib import Path
 
+from tests.bench.common import usage_of
 from tests.support.cluster import Cluster
 
 ROUND_SECONDS = 10
@@ -44,7 +37,7 @@ class Watcher:
 
 
 def resident_mib(node):
-    return int(Path(f"/proc/{node.process.pid}/statm").read_text().split()[1]) * resource.getpagesize() >> 20
+    return usage_of(node.process.pid).resident_bytes >> 20
 
 
 def cycle_each(cluster, names):
@@ -84,21 +77,12 @@ async def measure(args, cluster):
     print(f"{sum(watcher.states > 1 for watcher in stalled)} of {args.stalled} stalled watchers got a new state")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("program", type=Path)
+def add_options(parser):
     parser.add_argument("--watchers", type=int, default=2_000, metavar="N", help="[default: %(default)s]")
     parser.add_argument("--stalled", type=int, default=100, metavar="N", help="of them [default: %(default)s]")
     parser.add_argument("--rounds", type=int, default=4, metavar="N", help="of 10 s [default: %(default)s]")
-    args = parser.parse_args()
-    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
-    with tempfile.TemporaryDirectory(prefix="lockstead-watchers-") as folder:
-        cluster = Cluster(3, args.program, Path(folder, "nodes"))
-        try:
-            asyncio.run(measure(args, cluster))
-        finally:
-            cluster.end()
 
 
-if __name__ == "__main__":
-    main()
+def run(args, work):
+    with Cluster(3, args.program, work / "nodes") as cluster:
+        asyncio.run(measure(args, cluster))

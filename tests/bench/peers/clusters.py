@@ -2,7 +2,6 @@
 
 import http.client
 import json
-import os
 import socket
 import subprocess
 import time
@@ -12,6 +11,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from tests.bench.common import ENVIRONMENT, RunError
+from tests.support.cluster import Node as LocksteadNode
+from tests.support.metrics import metrics_at
+
 NODES = (1, 2, 3)
 HOST = "127.0.0.1"
 # A node's port is one of these plus its number. The relay for a port listens at that port plus RELAYED.
@@ -20,12 +23,6 @@ ECHO = 25030
 START_SECONDS_MAX = 60
 RENEWALS = 'lockstead_http_requests_total{route="/v1/locks/renew",code="200"}'
 ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
-# The user's variables must not change a node's settings, or send a client to another cluster.
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("LOCKSTEAD_", "ETCD_"))}
-
-
-class RunError(Exception):
-    """The reason why the run ends."""
 
 
 class Node(NamedTuple):
@@ -42,12 +39,17 @@ class Node(NamedTuple):
         return base + other + (RELAYED if self.round_trip_ms else 0)
 
 
-def etcd(node: Node) -> list[str]:
+def process(node: Node, command: list[str]) -> subprocess.Popen[bytes]:
+    with (node.folder / "log").open("ab") as output:
+        return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT)
+
+
+def etcd(node: Node) -> subprocess.Popen[bytes]:
     """etcd's tuning guide keeps the defaults on a local network. Beyond it, it advises a heartbeat of about one round
     trip, and an election timeout of at least ten."""
     heartbeat_ms = node.round_trip_ms if node.round_trip_ms >= 10 else 100
     members = ",".join(f"{other}=http://{HOST}:{node.reaches(PEER, other)}" for other in NODES)
-    return [
+    command = [
         node.program,
         f"--name={node.number}",
         f"--data-dir={node.folder}/data",
@@ -60,9 +62,10 @@ def etcd(node: Node) -> list[str]:
         f"--election-timeout={max(1000, 10 * node.round_trip_ms)}",
         "--log-level=error",  # At lower levels it logs each request that takes over 100 ms.
     ]
+    return process(node, command)
 
 
-def zookeeper(node: Node) -> list[str]:
+def zookeeper(node: Node) -> subprocess.Popen[bytes]:
     """The time limits are those of the zoo.cfg that ZooKeeper comes with. They allow for round trips of seconds."""
     settings = ["tickTime=2000", "initLimit=10", "syncLimit=5", f"dataDir={node.folder}", "admin.enableServer=false"]
     settings += ["maxClientCnxns=0", "clientPortListenBacklog=1024"]  # All callers connect at once, from one address.
@@ -73,27 +76,24 @@ def zookeeper(node: Node) -> list[str]:
     (node.folder / "zoo.cfg").write_text("\n".join(settings))
     java = [node.program, "-cp", f"{ZOOKEEPER_JAR}:{ZOOKEEPER_JAR.with_name('slf4j-simple.jar')}"]
     java.append("-Dorg.slf4j.simpleLogger.defaultLogLevel=error")
-    return [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", f"{node.folder}/zoo.cfg"]
+    return process(node, [*java, "org.apache.zookeeper.server.quorum.QuorumPeerMain", f"{node.folder}/zoo.cfg"])
 
 
-def redis(node: Node) -> list[str]:
+def redis(node: Node) -> subprocess.Popen[bytes]:
     place = ["--bind", HOST, "--port", str(node.listens(CLIENT)), "--dir", str(node.folder)]
-    return [node.program, *place, "--save", "", "--appendonly", "yes", "--appendfsync", "always"]
+    return process(node, [node.program, *place, "--save", "", "--appendonly", "yes", "--appendfsync", "always"])
 
 
-def lockstead(node: Node) -> list[str]:
+def lockstead(node: Node) -> subprocess.Popen[bytes]:
     """The default timing is made for round trips of up to 200 ms."""
-    return [
-        node.program,
-        "serve",
-        "--bootstrap",
-        f"--node-id={node.number}",
-        f"--data-dir={node.folder}/data",
-        f"--listen={HOST}:{node.listens(CLIENT)}",
-        f"--peer-listen={HOST}:{node.listens(PEER)}",
+    started = LocksteadNode(node.number, node.program, node.folder, ports=(node.listens(CLIENT), node.listens(PEER)))
+    started.log = node.folder / "log"
+    started.options += [
         "--join=" + ",".join(f"{HOST}:{CLIENT + other}" for other in NODES),
         *(f"--peer-route={other}={HOST}:{node.reaches(PEER, other)}" for other in NODES if other != node.number),
     ]
+    started.start()
+    return started.process
 
 
 def get(port: int, path: str) -> bytes:
@@ -123,7 +123,7 @@ def lockstead_role(port: int) -> str:
 
 
 class Kind(NamedTuple):
-    command: Callable[[Node], list[str]]
+    start: Callable[[Node], subprocess.Popen[bytes]]
     role: Callable[[int], str]  # of the node that serves clients at this port
     nodes: tuple[int, ...] = NODES
 
@@ -143,18 +143,6 @@ def leader(kind: Kind) -> str | None:
         if roles.count("leader") == 1 and roles.count("follower") == len(roles) - 1:
             return f"{HOST}:{CLIENT + kind.nodes[roles.index('leader')]}"
     return None
-
-
-@contextmanager
-def process(command: list[str], log: Path) -> Iterator[subprocess.Popen[bytes]]:
-    with (
-        log.open("ab") as output,
-        subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=ENVIRONMENT) as child,
-    ):
-        try:
-            yield child
-        finally:
-            child.kill()
 
 
 @contextmanager
@@ -188,10 +176,9 @@ def check_ports() -> None:
 def metrics(number: int) -> dict[str, float]:
     """Returns the series of a Lockstead node, by their names with labels."""
     try:
-        lines = get(CLIENT + number, "/metrics").decode().splitlines()
+        return metrics_at(f"{HOST}:{CLIENT + number}", timeout=10)
     except (OSError, http.client.HTTPException) as error:
         raise RunError(f"node {number} gives no metrics: {error}") from None
-    return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in lines if not line.startswith("#"))}
 
 
 def cpu_seconds(of_nodes: Iterable[dict[str, float]]) -> float:
@@ -219,7 +206,8 @@ def cluster(kind: Kind, program: str, round_trip_ms: int, work: Path) -> Iterato
         children = {}
 
         def start(number: int) -> None:
-            children[number] = stack.enter_context(process(kind.command(nodes[number]), nodes[number].folder / "log"))
+            children[number] = stack.enter_context(kind.start(nodes[number]))
+            stack.callback(children[number].kill)
 
         for node in nodes.values():
             node.folder.mkdir()

@@ -8,9 +8,9 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import NamedTuple
 
-from tests.bench.peers.clusters import RunError
-from tests.bench.peers.measure import output
+from tests.bench.common import RunError, output
 from tests.bench.peers.plan import Figures
+from tests.support.product import under_test
 
 HERE = Path(__file__).resolve().parent
 
@@ -27,8 +27,8 @@ class Target(NamedTuple):
 def build(work: Path, client: Path | None) -> Path:
     """Builds `crowds` with a Go client of Lockstead, by default that of this tree."""
     folder = Path(mkdtemp(dir=work))
-    client = (client or HERE.parents[1] / "crates/clients/go").resolve()
-    (folder / "go.mod").write_text((HERE / "go.mod").read_text().replace("../../crates/clients/go", f'"{client}"'))
+    client = (client or under_test().clients / "go").resolve()
+    (folder / "go.mod").write_text((HERE / "go.mod").read_text().replace("../../../crates/clients/go", f'"{client}"'))
     (folder / "go.sum").write_text((HERE / "go.sum").read_text())
     output("go", "-C", HERE, "build", f"-modfile={folder}/go.mod", "-o", folder, "./crowds")
     return folder / "crowds"

@@ -72,6 +72,6 @@ require (
 	sigs.k8s.io/yaml v1.6.0 // indirect
 )
 
-replace lockstead => ../../crates/clients/go
+replace lockstead => ../../../crates/clients/go
 
 tool go.etcd.io/etcd/server/v3

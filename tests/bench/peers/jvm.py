@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.bench.peers.clusters import RunError
+from tests.bench.common import RunError, output
 from tests.bench.peers.crowd import Target
-from tests.bench.peers.measure import output
+from tests.support.product import under_test
 
 HERE = Path(__file__).resolve().parent
 
@@ -16,7 +16,7 @@ HERE = Path(__file__).resolve().parent
 def build(work: Path) -> list[str]:
     """Builds it with this tree's client, and returns its command."""
     client, libraries = work / "client", work / "libraries"
-    shutil.copytree(HERE.parents[1] / "crates/clients/java", client, ignore=shutil.ignore_patterns("target"))
+    shutil.copytree(under_test().clients / "java", client, ignore=shutil.ignore_patterns("target"))
     maven = "mvn", "--batch-mode", "--quiet", "--file"
     output(*maven, client, "-Dmaven.test.skip", "-Dmaven.javadoc.skip", "-Dmaven.source.skip", "package")
     output(*maven, HERE / "java", f"-DoutputDirectory={libraries}", "dependency:copy-dependencies")

@@ -1,18 +1,14 @@
 """One system's turn: a new cluster, its warm-up, and each measurement with its checks."""
 
-import argparse
 import json
 import math
-import subprocess
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.bench.peers import clusters
-from tests.bench.peers import plan
-from tests.bench.peers import warm_up
-from tests.bench.peers.clusters import ENVIRONMENT, RunError
+from tests.bench.common import OVERTIME_SECONDS_MAX, RunError, bench_rate, output
+from tests.bench.peers import clusters, plan, warm_up
 from tests.bench.peers.plan import Figures, Load, Pace, Result
 from tests.bench.peers.warm_up import WarmUp
 
@@ -20,27 +16,7 @@ from tests.bench.peers.warm_up import WarmUp
 # other code than one, so it has both forms.
 WARM_UP_CALLERS = {"shared": plan.WARM_UP.callers, "separate": 64}
 RENEWAL_SECONDS_MAX = 0.5
-OVERTIME_SECONDS_MAX = 60
 SAMPLE_SECONDS = 0.1
-
-
-def positive(text: str) -> int:
-    if not text.isdecimal() or int(text) < 1:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
-    return int(text)
-
-
-def output(*command: str | Path, seconds_max: int | None = None) -> str:
-    name = Path(command[0]).name
-    try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds_max, env=ENVIRONMENT, check=True)
-    except subprocess.TimeoutExpired:
-        raise RunError(f"{name} did not finish within {seconds_max} s") from None
-    except OSError as error:
-        raise RunError(f"can't run {command[0]}: {error.strerror}. See --help for what is needed") from None
-    except subprocess.CalledProcessError as error:
-        raise RunError(f"{name} failed with exit code {error.returncode}: {error.stderr.strip()[-2000:]}") from None
-    return done.stdout
 
 
 def check_disk(work: Path) -> None:
@@ -134,10 +110,5 @@ class Turn(NamedTuple):
         return dict(json.loads(output(*command, seconds_max=seconds + OVERTIME_SECONDS_MAX)))
 
     def bench(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
-        options = [f"--clients={load.callers}", f"--seconds={seconds}", f"--endpoints={leader}", "--json"]
-        options += ["--combined"] if form == "combined" else []
-        command = [self.program, "bench", load.workload, *options]
-        measured = json.loads(output(*command, seconds_max=seconds + OVERTIME_SECONDS_MAX))
-        if measured["failed"]:
-            raise RunError(f"{measured['failed']} operations of `lockstead bench` failed")
-        return {"per_second": measured["per_second"]}
+        words = [load.workload, "--combined"] if form == "combined" else [load.workload]
+        return {"per_second": bench_rate(self.program, leader, *words, clients=load.callers, seconds=seconds)}

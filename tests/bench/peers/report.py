@@ -1,17 +1,12 @@
-#!/usr/bin/env python3
-"""The results of tests/peers/run as Markdown tables, and as a chart in SVG.
+"""The results of `peers` as Markdown tables, and as a chart in SVG."""
 
-usage: report.py [CHART] <RESULTS
-"""
-
+import argparse
 import sys
 from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.bench.peers import chart
-from tests.bench.peers import plan
-from tests.bench.peers import warm_up
+from tests.bench.peers import chart, plan, warm_up
 from tests.bench.peers.plan import Load, Result
 
 
@@ -155,5 +150,10 @@ def publish(results: list[Result], chart_path: Path | None) -> None:
         chart_path.write_text(chart.draw([(column.title, column.subtitle) for column in RATES], bars), encoding="utf-8")
 
 
-if __name__ == "__main__":
-    publish([parse(text) for text in sys.stdin], Path(sys.argv[1]) if len(sys.argv) > 1 else None)
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("results", type=Path, metavar="FILE")
+    parser.add_argument("--chart", type=Path, metavar="FILE.svg", help="draw the rates at the lowest round trip")
+
+
+def run(options: argparse.Namespace, _work: Path) -> None:
+    publish([parse(text) for text in options.results.read_text().splitlines()], options.chart)

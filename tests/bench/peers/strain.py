@@ -1,22 +1,8 @@
-#!/usr/bin/env python3
-"""Measures Lockstead and its peers under strain: in a surge of callers, and with many contenders for one lock.
-
-In a surge, Go callers arrive at a fixed rate for 12 s, whatever the responses. Each takes and releases a lock of its
-own, and gives up after 5 s. Meanwhile a bystander keeps 200 locks with a TTL of 10 s. Each rate gets a new cluster of
-three nodes. The results are Markdown tables on stdout.
-
-`hand-over` uses each system's Go client. `hand-over-java` compares Lockstead's Java client with Curator.
-Before hand-overs count, each system runs them until its rate is flat. ZooKeeper always gets the warm-up of `run` first.
-The report names a system that was still getting faster.
-
-It needs what `run` needs, and two cores. `hand-over-java` needs Maven too.
-"""
+"""Lockstead and its peers under strain: in a surge of callers, and with many contenders for one lock."""
 
 import argparse
 import functools
 import os
-import resource
-import signal
 import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
@@ -24,46 +10,62 @@ from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
 
-from tests.bench.peers import chart
-from tests.bench.peers import clusters
-from tests.bench.peers import jvm
-from tests.bench.peers import plan
-from tests.bench.peers import warm_up
-from tests.bench.peers.clusters import ENVIRONMENT, RunError
+from tests.bench.common import ENVIRONMENT, output
+from tests.bench.peers import chart, clusters, jvm, plan, warm_up
 from tests.bench.peers.crowd import Target, build, crowd, next_line, results
-from tests.bench.peers.measure import Turn, output
+from tests.bench.peers.measure import Turn
 from tests.bench.peers.plan import Figures
 from tests.bench.peers.report import number, table
 from tests.bench.peers.warm_up import WarmUp
-
-HERE = Path(__file__).resolve().parent
 from tests.support.cluster import Cluster
 
+HERE = Path(__file__).resolve().parent
 BYSTANDER_LOCKS = 200
 COLOURS = {"lockstead": "#2f81f7", "etcd": chart.GREY}
+
+SURGE = """Measures what Lockstead and etcd get done in a surge of callers.
+
+Go callers arrive at a fixed rate for 12 s, whatever the responses. Each takes and releases a lock of its own, and gives
+up after 5 s. Meanwhile a bystander keeps 200 locks with a TTL of 10 s. Each rate gets a new cluster of three nodes.
+It needs what `peers` needs, and two cores.
+"""
+HAND_OVER = """Measures how fast Go clients pass one lock around, in Lockstead, etcd and ZooKeeper.
+
+Before hand-overs count, each system runs them until its rate is flat. ZooKeeper always gets the warm-up of `peers` first.
+The report names a system that was still getting faster. It needs what `peers` needs, and two cores.
+"""
+JAVA_HAND_OVER = """Compares the hand-overs of Lockstead's Java client with those of Curator.
+
+It warms up as `hand-over` does, and needs Maven too.
+"""
 
 
 def numbers(text: str) -> list[int]:
     return [int(item) for item in text.split(",")]
 
 
-def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    workloads = parser.add_subparsers(dest="workload", required=True)
-    surge, hand_over = (workloads.add_parser(name) for name in ("surge", "hand-over"))
-    for workload, systems in (surge, "etcd,lockstead"), (hand_over, "etcd,zookeeper,lockstead"):
-        workload.add_argument("lockstead", type=Path, help="the program, from a release build")
-        workload.add_argument("--systems", default=systems, metavar="NAME,...", help="[default: %(default)s]")
-    hand_over.add_argument("--contenders", type=numbers, default="16,256", help="[default: %(default)s]")
-    hand_over.set_defaults(tls=False, apart=False, go_client=None)
-    java = workloads.add_parser("hand-over-java")
-    java.add_argument("lockstead", type=Path, help="the program, from a release build")
-    java.add_argument("--contenders", type=numbers, default="16,256", help="[default: %(default)s]")
+def systems(text: str) -> list[str]:
+    if unknown := set(text.split(",")) - {"etcd", "zookeeper", "lockstead"}:
+        raise argparse.ArgumentTypeError(f"{min(unknown)!r} is none of etcd, zookeeper and lockstead")
+    return text.split(",")
+
+
+def add_hand_over_options(parser: argparse.ArgumentParser, compared: str = "etcd,zookeeper,lockstead") -> None:
+    parser.add_argument("--systems", type=systems, default=compared, metavar="NAME,...", help="[default: %(default)s]")
+    parser.add_argument("--contenders", type=numbers, default="16,256", help="[default: %(default)s]")
+    parser.set_defaults(tls=False)
+
+
+def add_java_options(parser: argparse.ArgumentParser) -> None:
+    add_hand_over_options(parser, "zookeeper,lockstead")
     least = "the least for each [default: %(default)s]"
-    java.add_argument("--warm-up", type=int, default=warm_up.JAVA_SECONDS_MIN, metavar="SECONDS", help=least)
-    java.add_argument("--rounds", type=int, default=5, help="of 3 s each, in turn [default: %(default)s]")
-    java.set_defaults(tls=False, systems="zookeeper,lockstead")
-    add = surge.add_argument
+    parser.add_argument("--warm-up", type=int, default=warm_up.JAVA_SECONDS_MIN, metavar="SECONDS", help=least)
+    parser.add_argument("--rounds", type=int, default=5, help="of 3 s each, in turn [default: %(default)s]")
+
+
+def add_surge_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument
+    add("--systems", type=systems, default="etcd,lockstead", metavar="NAME,...", help="[default: %(default)s]")
     add("--rates", type=numbers, default="1000,2000,4000,8000,16000,24000,32000", help="[default: %(default)s]")
     add("--clients", type=int, default=1, help="how many processes share the callers [default: 1]")
     add("--apart", action="store_true", help="give those one core, and the nodes and the bystander another")
@@ -71,7 +73,6 @@ def parse_options() -> argparse.Namespace:
     add("--tls", action="store_true", help="Lockstead speaks TLS")
     add("--go-client", type=Path, metavar="DIRECTORY", help="the surge comes from this client, as of an older release")
     add("--chart", type=Path, metavar="FILE.svg", help="draw what is done against what is offered")
-    return parser.parse_args()
 
 
 def report_warm_up(what: str, warmed: WarmUp) -> None:
@@ -97,7 +98,7 @@ def target(system: str, options: argparse.Namespace, work: Path) -> Iterator[Tar
             yield Target(system, running.leader, ENVIRONMENT)
         return
     with TemporaryDirectory(dir=work) as folder:
-        cluster, environment = Cluster(3, options.lockstead, Path(folder, "nodes"), options.tls), dict(ENVIRONMENT)
+        cluster, environment = Cluster(3, options.program, Path(folder, "nodes"), options.tls), dict(ENVIRONMENT)
         try:
             if certificates := cluster.certificates:
                 environment["LOCKSTEAD_CA"] = str(certificates.ca)
@@ -132,7 +133,7 @@ def measure_surges(options: argparse.Namespace, work: Path) -> None:
     titles |= {"normal_after": "seconds until normal (it gives up after about 60)"}
     titles |= {"lost": f"lost by the bystander, of {BYSTANDER_LOCKS}", "elections": "elections"}
     rows, lines = {}, []
-    for system in options.systems.split(","):
+    for system in options.systems:
         lines.append(chart.Line(system, COLOURS.get(system, chart.GREY), []))
         for rate in options.rates:
             figures = surge(system, rate, options, work, programs)
@@ -157,7 +158,7 @@ def measure_hand_overs(options: argparse.Namespace, work: Path) -> None:
         with crowd(program, at, "hand-over", f"--count={contenders}", f"--seconds={seconds}") as child:
             return results(child)[0]["done"]
 
-    for system in options.systems.split(","):
+    for system in options.systems:
         with target(system, options, work) as at:
             report_warm_up(f"{system} with hand-overs", warm_up.until_flat(functools.partial(rate, at, 16, 2)))
             rows[system] = [number(rate(at, contenders, 4)) for contenders in options.contenders]
@@ -169,7 +170,7 @@ def measure_java_hand_overs(options: argparse.Namespace, work: Path) -> None:
     command = jvm.build(work)
     with ExitStack() as stack:
         children = {}
-        for system in options.systems.split(","):
+        for system in options.systems:
             at = stack.enter_context(target(system, options, work))
             children[system] = stack.enter_context(jvm.contenders(command, at))
             step = functools.partial(jvm.rate, children[system], 16, 2)
@@ -180,24 +181,3 @@ def measure_java_hand_overs(options: argparse.Namespace, work: Path) -> None:
             for row, rates in zip(rows.values(), zip(*rounds, strict=True), strict=True):
                 row.append(f"{number(median(rates))} ({number(min(rates))} to {number(max(rates))})")
     print(table("median hand-overs per second in Java, by contenders", map(str, options.contenders), rows))
-
-
-def main() -> None:
-    options = parse_options()
-    if unknown := set(options.systems.split(",")) - {"etcd", "zookeeper", "lockstead"}:
-        sys.exit(f"strain: {min(unknown)!r} is none of etcd, zookeeper and lockstead")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    _, descriptors_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors_max, descriptors_max))
-    workloads = {"surge": measure_surges, "hand-over": measure_hand_overs, "hand-over-java": measure_java_hand_overs}
-    try:
-        with TemporaryDirectory(dir=os.environ.get("TMPDIR") or "/var/tmp") as work:
-            workloads[options.workload](options, Path(work))
-    except (RunError, OSError) as error:
-        sys.exit("\n".join([f"strain: {error}", *getattr(error, "__notes__", [])]))
-    except KeyboardInterrupt:
-        sys.exit("strain: interrupted")
-
-
-if __name__ == "__main__":
-    main()

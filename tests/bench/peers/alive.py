@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Measures whether three nodes keep many locks alive through a leader kill, and what that costs.
 
 One Go process takes the locks as guards, with random names and the default labels and TTL. It knows all three nodes.
@@ -13,19 +12,17 @@ It needs Linux, Go 1.26 and Python 3.11, and about 5 GiB of memory for a million
 
 import argparse
 import http.client
-import os
-import signal
 import sys
 import time
 from contextlib import closing, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from tests.bench.common import ENVIRONMENT, RunError, positive, usage_of
 from tests.bench.peers import clusters
-from tests.bench.peers.clusters import CLIENT, ENVIRONMENT, HOST, NODES, RunError, Running
+from tests.bench.peers.clusters import CLIENT, HOST, NODES, Running
 from tests.bench.peers.crowd import Target, build, crowd, next_line, results
-from tests.bench.peers.measure import check_disk, positive
+from tests.bench.peers.measure import check_disk
 from tests.bench.peers.report import number, table
 
 DOWN_SECONDS = 5
@@ -54,10 +51,9 @@ class Watch:
         self.samples: list[Sample] = []
 
     def sample(self) -> Sample:
-        stat = Path(f"/proc/{self.client_pid}/stat").read_text().rpartition(")")[2].split()
-        cpu_seconds = (int(stat[11]) + int(stat[12])) / os.sysconf("SC_CLK_TCK")
+        client = usage_of(self.client_pid)
         nodes = {node: clusters.metrics(node) for node in sorted(self.up)}
-        self.samples.append(Sample(time.monotonic(), nodes, cpu_seconds, int(stat[21]) * os.sysconf("SC_PAGESIZE")))
+        self.samples.append(Sample(time.monotonic(), nodes, client.cpu_seconds, client.resident_bytes))
         return self.samples[-1]
 
     def pause(self) -> None:
@@ -101,17 +97,11 @@ def is_ready(node: int) -> bool:
     return False
 
 
-def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def add_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add("lockstead", help="the program, from a release build")
     add("--count", type=positive, default=500_000, help="how many locks to keep alive [default: %(default)s]")
     add("--seconds", type=positive, default=300, help="for how long [default: %(default)s]")
     add("--go-client", type=Path, metavar="DIRECTORY", help="the guards come from this client, as of an older release")
-    options = parser.parse_args()
-    if options.count > LOCKS_MAX:
-        parser.error(f"--count is more than the nodes' default limit of {LOCKS_MAX:,} locks")
-    return options
 
 
 def costs(first: Sample, last: Sample) -> dict[str, str]:
@@ -145,7 +135,7 @@ def measure(options: argparse.Namespace, work: Path) -> bool:
     check_disk(work)
     program, count = build(work, options.go_client), options.count
     at = Target("lockstead", ",".join(f"{HOST}:{CLIENT + node}" for node in NODES), ENVIRONMENT)
-    with clusters.cluster(clusters.KINDS["lockstead"], options.lockstead, 0, work) as running:
+    with clusters.cluster(clusters.KINDS["lockstead"], options.program, 0, work) as running:
         empty, began = {node: clusters.metrics(node) for node in NODES}, time.monotonic()
         with crowd(program, at, "guards", f"--count={count}", "--ttl=0s") as client:
             next_line(client)
@@ -180,18 +170,8 @@ def term(sample: Sample) -> float:
     return max(series["lockstead_term"] for series in sample.nodes.values())
 
 
-def main() -> None:
-    options = parse_options()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        with TemporaryDirectory(dir=os.environ.get("TMPDIR") or "/var/tmp") as work:
-            if not measure(options, Path(work)):
-                sys.exit("alive: locks were lost")
-    except (RunError, OSError) as error:
-        sys.exit("\n".join([f"alive: {error}", *getattr(error, "__notes__", [])]))
-    except KeyboardInterrupt:
-        sys.exit("alive: interrupted")
-
-
-if __name__ == "__main__":
-    main()
+def run(options: argparse.Namespace, work: Path) -> None:
+    if options.count > LOCKS_MAX:
+        raise RunError(f"--count is more than the nodes' default limit of {LOCKS_MAX:,} locks")
+    if not measure(options, work):
+        raise RunError("locks were lost")

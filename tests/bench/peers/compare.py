@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares Lockstead with etcd, ZooKeeper and Redis on this machine, in about 25 minutes.
 
 It prints each measurement to stderr, and then the medians as Markdown tables to stdout. One system runs at a time and
@@ -17,17 +16,13 @@ memory. The ports 25001 to 25130 must be free.
 
 import argparse
 import os
-import signal
 import sys
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import TextIO
 
-from tests.bench.peers import clusters
-from tests.bench.peers import plan
-from tests.bench.peers import report
-from tests.bench.peers.clusters import RunError
-from tests.bench.peers.measure import Turn, check_disk, output, positive
+from tests.bench.common import RunError, output, positive
+from tests.bench.peers import clusters, plan, report
+from tests.bench.peers.measure import Turn, check_disk
 from tests.bench.peers.plan import Load, Pace, Result
 
 HERE = Path(__file__).resolve().parent
@@ -51,10 +46,8 @@ def loads(text: str) -> list[Load]:
     return [load for load in plan.LOADS if load.name in text.split(",")]
 
 
-def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+def add_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add("lockstead", help="the program, as `cargo build --profile dist` leaves it")
     add("--baseline", metavar="PROGRAM", help="an older Lockstead, which takes turns too and gets its own rows")
     add("--round-trips", type=round_trips, default="0,2,30,80", metavar="MS,...", help="[default: %(default)s]")
     add("--systems", type=systems, default=",".join(SYSTEMS), metavar="NAME,...", help="[default: %(default)s]")
@@ -63,18 +56,14 @@ def parse_options() -> argparse.Namespace:
     add("--rounds", type=positive, help="how often to measure everything [default: 3, but 1 from 10 ms on]")
     add("--seconds", type=positive, help="the length of a measurement [default: 2, but 1 to 6 from 10 ms on]")
     add("--chart", type=Path, metavar="FILE.svg", help="draw the rates at the lowest round trip")
-    add("--results", type=Path, default=os.devnull, metavar="FILE", help="save each result there, for report.py")
-    options = parser.parse_args()
-    if options.chart and not options.chart.parent.is_dir():
-        parser.error(f"there is no directory {options.chart.parent}")
-    return options
+    add("--results", type=Path, default=os.devnull, metavar="FILE", help="save each result there, for `report`")
 
 
 def prepare(options: argparse.Namespace, work: Path) -> dict[str, str]:
     """Builds what is written in Go, prints the versions, and returns the server program of each system."""
     check_disk(work)
     output("go", "-C", HERE, "build", "-o", work, "./callers", "./relay")
-    known = {"zookeeper": "java", "redis": "redis-server", "lockstead": options.lockstead, "baseline": options.baseline}
+    known = {"zookeeper": "java", "redis": "redis-server", "lockstead": options.program, "baseline": options.baseline}
     if "etcd" in options.systems:
         known["etcd"] = output("go", "-C", HERE, "tool", "-n", "go.etcd.io/etcd/server/v3").strip()
     programs = {system: known[system] for system in [*options.systems, *(["baseline"] if options.baseline else [])]}
@@ -112,21 +101,9 @@ def measure_all(options: argparse.Namespace, work: Path, saved: TextIO) -> list[
     return results
 
 
-def main() -> None:
-    options = parse_options()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    try:
-        with (
-            options.results.open("w") as saved,
-            TemporaryDirectory(dir=os.environ.get("TMPDIR") or "/var/tmp") as work,
-        ):
-            results = measure_all(options, Path(work), saved)
-    except (RunError, OSError) as error:
-        sys.exit("\n".join([f"peers: {error}", *getattr(error, "__notes__", [])]))
-    except KeyboardInterrupt:
-        sys.exit("peers: interrupted")
+def run(options: argparse.Namespace, work: Path) -> None:
+    if options.chart and not options.chart.parent.is_dir():
+        raise RunError(f"there is no directory {options.chart.parent}")
+    with options.results.open("w") as saved:
+        results = measure_all(options, work, saved)
     report.publish(results, options.chart)
-
-
-if __name__ == "__main__":
-    main()
