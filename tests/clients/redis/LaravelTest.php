@@ -9,7 +9,7 @@ use Illuminate\Contracts\Cache\LockTimeoutException;
 use Illuminate\Redis\RedisManager;
 use PHPUnit\Framework\TestCase;
 
-/** Laravel's cache locks, with both of its Redis clients. Run by .ci/redis. */
+/** Laravel's cache locks, with both of its Redis clients. Run by test_libraries.py. */
 final class LaravelTest extends TestCase
 {
     /** @return iterable<string, array{RedisStore}> */

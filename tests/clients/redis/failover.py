@@ -1,4 +1,4 @@
-"""A lock of redis-py outlives the leader. Run by .ci/redis, with the leader's process id as the argument."""
+"""A lock of redis-py outlives the leader. Run by test_python.py, with the leader's pid as the argument."""
 
 import os
 import signal

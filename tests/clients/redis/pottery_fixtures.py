@@ -1,4 +1,4 @@
-"""The fixtures that pottery's tests need, and that its package lacks. A pytest plugin for .ci/redis."""
+"""The fixtures that pottery's tests need, and that its package lacks. A pytest plugin for test_python.py."""
 
 import os
 from collections.abc import AsyncIterator, Iterator

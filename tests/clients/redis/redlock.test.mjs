@@ -1,4 +1,4 @@
-// npm's redlock, whose package has no tests. Run by .ci/redis.
+// npm's redlock, whose package has no tests. Run by test_libraries.py.
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";

@@ -28,8 +28,8 @@ def as_bytes(word):
 class Connection:
     """A status is a `str`, a bulk string is `bytes`, an array is a `list`, and a map is a `dict`."""
 
-    def __init__(self, port):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=30)
+    def __init__(self, port, timeout=30):
+        self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.replies = self.socket.makefile("rb")
 

@@ -21,9 +21,9 @@ from collections import Counter
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from tests.support.expect import eventually
 from tests.clients.redis.random_commands import DATABASES, FIELDS, KEYS, Word
 from tests.clients.redis.resp import Connection, Error, Other
+from tests.support.expect import eventually
 
 REFUSALS = "REFUSED ", "ERR unknown command", "ERR syntax error"
 # Redis adds this to an error that has ended a script, but not to one that a script has returned.

@@ -2,7 +2,6 @@
 
 import base64
 import json
-import os
 import subprocess
 import zipfile
 from collections.abc import Iterator
@@ -10,13 +9,16 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+
+from tests.clients.terraform.tofu import Tofu
 from tests.support.cluster import Cluster, Node
 from tests.support.expect import eventually
 from tests.support.link import Link
 from tests.support.messages import Request, Response
-from tests.clients.terraform.tofu import Tofu
+from tests.support.tools import Conda
 
-LOCKSTEAD = os.environ["LOCKSTEAD"]
+pytestmark = [pytest.mark.full, pytest.mark.needs(Conda("opentofu=1.11.5"))]
+
 NOT_LOCKED = "Error acquiring the state lock"
 
 
@@ -49,10 +51,9 @@ def holder(cluster: Cluster, name: str) -> tuple[int, str]:
 
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    started = Cluster(3, LOCKSTEAD, tmp_path_factory.mktemp("plain") / "nodes")
-    yield started
-    started.end()
+def cluster(program: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
+    with Cluster(3, program, tmp_path_factory.mktemp("plain") / "nodes") as started:
+        yield started
 
 
 @pytest.fixture
@@ -172,11 +173,11 @@ def test_a_run_tries_again_until_there_is_a_leader(cluster: Cluster, proxy: Prox
     assert not cluster.get(name)["holders"]
 
 
-def test_no_run_gets_the_lock_after_a_restore(cluster: Cluster, tofu: Tofu, tmp_path: Path) -> None:
+def test_no_run_gets_the_lock_after_a_restore(cluster: Cluster, tofu: Tofu, program: Path, tmp_path: Path) -> None:
     backup = tmp_path / "backup"
-    subprocess.run([LOCKSTEAD, "backup", "save", backup, "--endpoints", cluster.endpoints], check=True)
-    restored = Node(1, LOCKSTEAD, tmp_path, None)
-    restored.command += ["--restore", backup, "--keys", "drop"]
+    subprocess.run([program, "backup", "save", backup, "--endpoints", cluster.endpoints], check=True)
+    restored = Node(1, program, tmp_path, None)
+    restored.options += ["--restore", backup, "--keys", "drop"]
     restored.start()
     try:
         eventually("the node is ready", lambda: "ready:" in restored.log.read_text())
@@ -185,8 +186,8 @@ def test_no_run_gets_the_lock_after_a_restore(cluster: Cluster, tofu: Tofu, tmp_
         restored.kill()
 
 
-def test_with_tls_the_key_is_the_password_in_the_address(tofu: Tofu, tmp_path: Path) -> None:
-    cluster = Cluster(3, LOCKSTEAD, tmp_path / "nodes", speaks_tls=True)
+def test_with_tls_the_key_is_the_password_in_the_address(tofu: Tofu, program: Path, tmp_path: Path) -> None:
+    cluster = Cluster(3, program, tmp_path / "nodes", speaks_tls=True)
     node, name = follower(cluster), "tf/prod"
 
     def new_key(key_name: str, allow: str) -> str:
@@ -218,8 +219,10 @@ def test_with_tls_the_key_is_the_password_in_the_address(tofu: Tofu, tmp_path: P
         cluster.end()
 
 
-def test_with_the_lock_address_in_the_backend_block_a_run_without_a_key_fails(tofu: Tofu, tmp_path: Path) -> None:
-    cluster, name = Cluster(1, LOCKSTEAD, tmp_path / "nodes", speaks_tls=True), "tf/prod"
+def test_with_the_lock_address_in_the_backend_block_a_run_without_a_key_fails(
+    tofu: Tofu, program: Path, tmp_path: Path
+) -> None:
+    cluster, name = Cluster(1, program, tmp_path / "nodes", speaks_tls=True), "tf/prod"
     try:
         key = cluster.certificates.new_key(cluster.endpoints, "ci", "acquire:tf/*")
         lock = f"{cluster.endpoints}/v1/terraform?name={name}"

@@ -6,10 +6,10 @@ import socket
 import tempfile
 from pathlib import Path
 
-from tests.system.examples import hosts
-from tests.system.examples.blocks import Example
+from tests.support.examples import hosts
+from tests.support.examples.blocks import Example
+from tests.support.examples.sources import Program
 from tests.support.expect import eventually, readable
-from tests.system.examples.sources import Program
 
 # The file, the command that runs it, and what that prints if one test has passed.
 RUNNERS = {
@@ -20,6 +20,8 @@ RUNNERS = {
     "ruby": ("loss_test.rb", "ruby loss_test.rb", "1 runs, 1 assertions"),
     "rust": ("loss.rs", "./loss", "1 passed"),
 }
+# A build has no time limit. Go's only fills its cache, which can take a minute on a busy machine.
+BUILDS = {"go": "go test -exec true", "rust": "rustc --edition 2024 --deny warnings --test loss.rs"}
 # The program under test, which makes its client when it is loaded. The client for Rust has no default endpoints.
 APPS = {
     "go": ("app.go", 'package app\nimport "lockstead"\nvar client, _ = lockstead.New("")\n'),
@@ -39,8 +41,7 @@ def write(example: Example, folder: Path) -> Program:
     (folder / file).write_text(example.code)
     if app := APPS.get(example.language):
         (folder / app[0]).write_text(app[1])
-    build = ["rustc", "--edition", "2024", "--deny", "warnings", "--test", file] if example.language == "rust" else []
-    return Program(folder, command.split(), build)
+    return Program(folder, command.split(), BUILDS.get(example.language, "").split())
 
 
 def check(example: Example, lockstead: Path, prepare: hosts.Prepare) -> None:

@@ -18,8 +18,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.system.examples.blocks import BLOCK, Example
 from tests.support.cluster import Cluster
+from tests.support.examples.blocks import BLOCK, Example
 from tests.support.expect import Unexpected, readable
 
 PATIENCE_SECONDS = 60

@@ -1,4 +1,4 @@
-// Go's lock libraries, with their default settings, through a follower. Run by .ci/redis-libraries.
+// Go's lock libraries, with their default settings, through a follower. Run by test_libraries.py.
 package libraries
 
 import (

@@ -5,7 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** The nodes that .ci/redis-libraries has started, and the command line as a native client. */
+/** The nodes that test_java.py has started, and the command line as a native client. */
 final class Cluster {
     static final String HOST = "127.0.0.1";
     /** The Redis port of a follower. */

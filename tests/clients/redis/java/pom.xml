@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The libraries under test. Maven only fetches them: .ci/redis-libraries compiles and runs the tests. -->
+<!-- The libraries under test. Maven only fetches them: test_java.py compiles and runs the tests. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>lockstead</groupId>

@@ -5,16 +5,15 @@ The commands were written down from these sources:
     StackExchange.Redis    handshake: 2.13, commit 0480ab8f; transactions: commit 03eb654b; heartbeat: commit 00845223
     RedLock.net            calls: commit 0d5cdf3d; scripts: commit d440ad73
     DistributedLock.Redis  commits 338025c4 and 08c6404f
-
-.ci/redis runs this with pytest. REDIS_PORT names the server.
 """
 
 import hashlib
-import os
 import uuid
 from contextlib import ExitStack, closing
 
 import pytest
+
+from tests.clients.redis.nodes import Nodes
 from tests.clients.redis.resp import Connection, Error, Other
 
 # Each multiplexer has 16 random bytes as its ID. They are not UTF-8.
@@ -45,7 +44,8 @@ MUTEX_RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call
 class Multiplexer:
     """StackExchange.Redis's ConnectionMultiplexer. It has a second connection for subscriptions, except in RESP3."""
 
-    def __init__(self, protocol, stack):
+    def __init__(self, port, protocol, stack):
+        self.port = port
         self.protocol, self.stack, self.hashes = protocol, stack, {}
         self.nil = Other("_") if protocol == 3 else Other("$")
         self.interactive, replies = self.connect(
@@ -69,7 +69,7 @@ class Multiplexer:
 
     def connect(self, *probes):
         """Sends the whole handshake at once. The connection is established when its ECHO returns."""
-        connection = self.stack.enter_context(closing(Connection(int(os.environ["REDIS_PORT"]))))
+        connection = self.stack.enter_context(closing(Connection(self.port)))
         hello, name = ("HELLO", 3, "SETNAME", "host(SE.Redis-v2.13)"), ("CLIENT", "SETNAME", "host(SE.Redis-v2.13)")
         commands = [hello] if self.protocol == 3 else []
         commands += [name, ("CLIENT", "SETINFO", "lib-name", "SE.Redis"), ("CLIENT", "SETINFO", "lib-ver", "2.13")]
@@ -134,10 +134,16 @@ def in_unit(ttl_ms, seconds, milliseconds):
     return (milliseconds, ttl_ms) if ttl_ms % 1_000 else (seconds, ttl_ms // 1_000)
 
 
+@pytest.fixture(scope="module")
+def port(program, tmp_path_factory):
+    with Nodes(program, tmp_path_factory.mktemp("dotnet"), default_ttl="10m") as nodes:
+        yield nodes.port
+
+
 @pytest.fixture(params=[2, 3], ids=["RESP2", "RESP3"])
-def clients(request):
+def clients(request, port):
     with ExitStack() as stack:
-        yield Multiplexer(request.param, stack), Multiplexer(request.param, stack)
+        yield Multiplexer(port, request.param, stack), Multiplexer(port, request.param, stack)
 
 
 @pytest.fixture

@@ -2,18 +2,21 @@
 
 import re
 import textwrap
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from tests.support.expect import Unexpected
+from tests.support.product import under_test
+
 # Its blocks build on each other, so the whole page is one example.
-TUTORIAL = ROOT / "docs/tutorial.md"
+TUTORIAL = "docs/tutorial.md"
 # The tags of the blocks that are programs, and the extensions of their files.
 EXTENSIONS = {"go": "go", "js": "mjs", "php": "php", "python": "py", "ruby": "rb", "rust": "rs"}
 # These blocks are searched for commands that take a lock.
 SHELL_TAGS = {"console", "ini", "sh", "text"}
-# The ones in Java are run by the client's own tests or by .ci/redis-libraries. Nothing runs the ones in C#.
+# The ones in Java are run by the client's own tests or by tests/clients/redis. Nothing runs the ones in C#.
 FOREIGN_TAGS = {"csharp", "java"}
 # Any other tag is an error: it may be another spelling of a language.
 DATA_TAGS = {"dockerfile", "gemfile", "haproxy", "json", "lua", "nginx", "sql", "toml", "yaml"}
@@ -35,7 +38,8 @@ class Example:
     code: str
 
     def __str__(self) -> str:
-        return f"{self.path.relative_to(ROOT) if self.path.is_relative_to(ROOT) else self.path}:{self.line}"
+        tree = under_test().tree
+        return f"{self.path.relative_to(tree) if self.path.is_relative_to(tree) else self.path}:{self.line}"
 
     @property
     def is_script(self) -> bool:
@@ -50,16 +54,31 @@ class Example:
 
 def all_examples() -> Iterator[Example]:
     for pages in "README.md", "docs/**/*.md", "crates/clients/*/README.md":
-        for page in sorted(ROOT.glob(pages)):
+        for page in sorted(under_test().tree.glob(pages)):
             yield from examples_of(page)
     for pattern, language in SCRIPTS.items():
-        for script in sorted(ROOT.glob(f"crates/clients/*/examples/{pattern}")):
+        for script in sorted(under_test().tree.glob(f"crates/clients/*/examples/{pattern}")):
             yield Example(script, 1, language, script.read_text())
+
+
+def by_name(examples: Iterable[Example]) -> dict[str, Example]:
+    """Names for tests, such as `docs/jobs.md:sh-2` for that page's second command. A line number would change too often."""
+    counts: Counter[str] = Counter()
+    named = {}
+    for example in examples:
+        # A client's page is named by its folder, so that `-k README` selects only the main one.
+        page = str(example.path.relative_to(under_test().tree)).removesuffix("/README.md")
+        group = f"{page}:{example.language}"
+        counts[group] += 1
+        named[page if example.is_script else f"{group}-{counts[group]}"] = example
+    if not named:
+        raise Unexpected("expected examples; none was found")
+    return named
 
 
 def examples_of(page: Path) -> Iterator[Example]:
     text = page.read_text()
-    if page == TUTORIAL:
+    if page.match(TUTORIAL):
         yield Example(page, 1, "console", text)
         return
     for block in BLOCK.finditer(text):
@@ -72,4 +91,4 @@ def examples_of(page: Path) -> Iterator[Example]:
             for command in EXEC.finditer(code):
                 yield Example(page, line + code.count("\n", 0, command.start()), "sh", command[1])
         elif tag not in DATA_TAGS | FOREIGN_TAGS:
-            raise SystemExit(f"{page}:{line - 1}: the tag '{tag}' is unknown: use another, or add it to {__file__}")
+            raise Unexpected(f"{page}:{line - 1}: the tag '{tag}' is unknown: use another, or add it to {__file__}")

@@ -11,11 +11,11 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from tests.system.examples import placeholders
-from tests.system.examples.blocks import Example
 from tests.support.cluster import Cluster
+from tests.support.examples import placeholders
+from tests.support.examples.blocks import Example
+from tests.support.examples.sources import Program
 from tests.support.expect import Unexpected, eventually
-from tests.system.examples.sources import Program
 
 PATIENCE_SECONDS = 60
 TRIES = 3

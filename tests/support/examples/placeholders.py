@@ -5,7 +5,7 @@ They are kept apart from the example, so that their imports can't stand in for o
 
 import re
 
-from tests.system.examples.blocks import Example
+from tests.support.examples.blocks import Example
 
 # The work that an example with a schedule or a keep must leave out on the second host.
 ONCE_ONLY = {"make_report", "makeReport", "sendNewsletter"}

@@ -4,8 +4,8 @@ import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.system.examples import placeholders
-from tests.system.examples.blocks import EXTENSIONS, Example
+from tests.support.examples import placeholders
+from tests.support.examples.blocks import EXTENSIONS, Example
 
 # The user's programs that the shell examples start by their names alone.
 PROGRAMS = ["terraform"]

@@ -1,0 +1,1 @@
+"""The examples of the manual: how they are found, made into programs, and run."""
