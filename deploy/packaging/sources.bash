@@ -54,7 +54,7 @@ make_ruby() {
     (cd $folder && quietly gem build lockstead.gemspec --output "$made/lockstead-$version.gem")
 }
 
-# Not verified here, because that compiles everything once more. .ci/packages builds from these files.
+# Not verified here, because that compiles everything once more. tests/deploy/packages builds from these files.
 make_crates() {
     quietly cargo package --locked --workspace --exclude lockstead-chaos --exclude lockstead-sim \
         --no-verify --allow-dirty \

@@ -3,16 +3,20 @@
 import base64
 import http.client
 import json
-import os
 import ssl
 import subprocess
 import threading
-import time
 from contextlib import contextmanager
-from pathlib import Path
+from functools import partial
 
-ROOT = Path(__file__).resolve().parents[2]
-CHART = ROOT / "deploy/chart"
+from tests.support.expect import eventually
+from tests.support.packaging import HELM
+from tests.support.product import under_test
+from tests.support.sandbox import SANDBOX_TOOLS
+from tests.support.tools import Conda, Debian
+
+KUBERNETES = Conda("kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd=3.4.16")
+CONTROL_PLANE_TOOLS = *SANDBOX_TOOLS, Debian("openssl"), KUBERNETES, HELM
 PORT = 6443
 TOKEN = "test"
 CONTROLLERS = "statefulset,job,serviceaccount,endpointslice,disruption,garbagecollector,pvc-protection"
@@ -23,6 +27,8 @@ GROUPS = {
     "statefulsets": "apis/apps/v1",
 }
 
+wait_for = partial(eventually, within=120)
+
 
 def run(*command, check=True, **options):
     done = subprocess.run(list(map(str, command)), check=False, capture_output=True, text=True, timeout=330, **options)
@@ -30,19 +36,10 @@ def run(*command, check=True, **options):
     return done
 
 
-def wait_for(what, condition, seconds=120):
-    """Returns the first true result of `condition`."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"waited {seconds} s for {what}"
-        time.sleep(0.25)
-    return result
-
-
 @contextmanager
-def daemon(folder, *command):
+def daemon(sandbox, folder, *command):
     with (folder / f"{command[0]}.log").open("w") as log:
-        process = subprocess.Popen([str(word) for word in command], cwd=folder, stdout=log, stderr=log)
+        process = sandbox.start(*command, cwd=folder, stdout=log, stderr=log)
     try:
         yield process
     finally:
@@ -102,10 +99,8 @@ class Api:
 
 
 @contextmanager
-def control_plane(folder):
-    """Starts it, and points KUBECONFIG at it."""
-    links = {link["ifname"] for link in json.loads(run("ip", "-json", "link", "show", "up").stdout)}
-    assert links == {"lo"}, "these tests need a network namespace of their own: run them by .ci/chart"
+def control_plane(sandbox, folder):
+    """Starts it. KUBECONFIG must name the file `kubeconfig` in the folder, which is written here."""
     run("openssl", "genrsa", "-out", folder / "accounts.key", "2048")
     (folder / "tokens.csv").write_text(f"{TOKEN},admin,1,system:masters\n")
     ca = folder / "pki/apiserver.crt"
@@ -122,16 +117,15 @@ def control_plane(folder):
     kubeconfig = folder / "kubeconfig"
     kubeconfig.touch(0o600)
     kubeconfig.write_text(json.dumps(config))
-    os.environ.update(KUBECONFIG=str(kubeconfig), KUBECACHEDIR=str(folder / "cache"))
     server = f"""kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=pki --secure-port={PORT}
         --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --endpoint-reconciler-type=none
         --service-cluster-ip-range=10.96.0.0/16 --token-auth-file=tokens.csv --service-account-issuer=test
         --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key"""
     controllers = f"""kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --secure-port=0
         --controllers={CONTROLLERS}"""
-    with daemon(folder, "etcd", "--data-dir=etcd"), daemon(folder, *server.split()):
+    with daemon(sandbox, folder, "etcd", "--data-dir=etcd"), daemon(sandbox, folder, *server.split()):
         wait_for("the API server", lambda: run("kubectl", "get", "--raw=/readyz", check=False).returncode == 0)
-        with daemon(folder, *controllers.split()):
+        with daemon(sandbox, folder, *controllers.split()):
             yield Api(ca)
 
 
@@ -143,7 +137,7 @@ class Release:
         self.name = f"{release}-lockstead"
 
     def helm(self, command, *words, check=True):
-        chart = [CHART] if command in ("install", "upgrade", "template") else []
+        chart = [under_test().tree / "deploy/chart"] if command in ("install", "upgrade", "template") else []
         kept = ["--reuse-values"] if command == "upgrade" else []
         options = [f"--set={word}" if "=" in word and word[0] != "-" else word for word in words]
         return run(self.program, command, self.release, *chart, *kept, *options, "-n", self.namespace, check=check)

@@ -9,14 +9,11 @@ Service resolves to its ready pods.
 import base64
 import http.client
 import itertools
-import json
 import os
 import re
 import shutil
 import signal
 import ssl
-import subprocess
-import tarfile
 import threading
 import time
 import traceback
@@ -24,6 +21,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from tests.deploy.chart.control_plane import daemon, run, wait_for
+from tests.support.packaging import Image
 
 HOST = "test-host"
 GATEWAY = "10.77.0.1"
@@ -33,20 +31,6 @@ POLL_S = 0.3
 RESTART_DELAY_S = 2
 UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 UNVERIFIED.check_hostname, UNVERIFIED.verify_mode = False, ssl.CERT_NONE
-
-
-class Image:
-    """An archive as `docker load` takes it, unpacked."""
-
-    def __init__(self, archive, root):
-        with tarfile.open(archive) as outer:
-            [manifest] = json.load(outer.extractfile("manifest.json"))
-            for layer in manifest["Layers"]:
-                with tarfile.open(fileobj=outer.extractfile(layer)) as files:
-                    files.extractall(root, numeric_owner=True, filter="fully_trusted")
-            self.config = json.load(outer.extractfile(manifest["Config"]))["config"]
-        root.chmod(0o755)
-        self.name, self.root = manifest["RepoTags"][0], root
 
 
 class Busybox:
@@ -144,7 +128,7 @@ class Container:
         environment = dict(line.split("=", 1) for line in config.get("Env", [])) | variables
         with self._pod.log.open("a") as log:
             print("starting", *words, file=log, flush=True)
-            self._process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self._process = self._pod.kubelet.sandbox.start(*command, env=environment, stdout=log, stderr=log)
         ports = {port["name"]: port["containerPort"] for port in self._spec.get("ports", [])}
         self._probes = {kind: Probe(spec, ports) for kind, spec in self._spec.items() if kind.endswith("Probe")}
         self.starts, self.exit_code = self.starts + 1, None
@@ -324,7 +308,8 @@ class Pod:
 
 
 class Kubelet:
-    def __init__(self, api, image, folder, domain):
+    def __init__(self, sandbox, api, image, folder, domain):
+        self.sandbox = sandbox
         self.api, self.image, self.folder, self.domain = api, image, folder, domain
         self.images = {it.name: it for it in (image, Busybox(folder / "busybox"))}
         self.pods, self.secrets = {}, {}
@@ -335,6 +320,7 @@ class Kubelet:
         # While this is set, Helm waits for its hook.
         self.hides_successes = False
         self.errors = []
+        self._threads = []
         self._numbers, self._hosts = itertools.count(), None
 
     def spawn(self, work):
@@ -347,7 +333,15 @@ class Kubelet:
 
         thread = threading.Thread(target=guarded, daemon=True)
         thread.start()
+        self._threads.append(thread)
         return thread
+
+    def stop_pods(self):
+        """Their threads would outlive the API server, and fail during the tests that follow."""
+        for pod in self.pods.values():
+            pod.deleted = True
+        for thread in self._threads:
+            thread.join(120)
 
     def sync_pods(self):
         listed = {pod["metadata"]["uid"]: pod for pod in self.api.list("pods")}
@@ -390,8 +384,8 @@ def expand(text, variables):
 
 
 @contextmanager
-def kubelet(api, archive, folder, domain):
-    """Runs pods, and lets this process resolve their names. Mounts and processes end with the caller's namespaces."""
+def kubelet(sandbox, api, archive, folder, domain):
+    """Runs pods, and lets this process resolve their names. Mounts and processes end with the sandbox."""
     Path("/run/netns").mkdir(exist_ok=True)
     run("mount", "-t", "tmpfs", "tmpfs", "/run/netns")
     run(
@@ -403,10 +397,10 @@ def kubelet(api, archive, folder, domain):
     (folder / "resolv.conf").write_text(f"nameserver {GATEWAY}\n")
     run("mount", "--bind", folder / "resolv.conf", "/etc/resolv.conf")
     api.call("POST", "nodes", body={"metadata": {"name": HOST}})
-    running, stop = Kubelet(api, Image(archive, folder / "image"), folder, domain), threading.Event()
+    running, stop = Kubelet(sandbox, api, Image(archive, folder / "image"), folder, domain), threading.Event()
     dns = f"""dnsmasq --keep-in-foreground --conf-file=/dev/null --pid-file= --user=root --log-facility=- --no-resolv
         --no-hosts --local=/#/ --addn-hosts={folder}/hosts --bind-interfaces --listen-address={GATEWAY}"""
-    with daemon(folder, *dns.split()) as dnsmasq:
+    with daemon(sandbox, folder, *dns.split()) as dnsmasq:
 
         def sync():
             while not stop.wait(POLL_S):
@@ -420,3 +414,4 @@ def kubelet(api, archive, folder, domain):
         finally:
             stop.set()
             thread.join()
+            running.stop_pods()

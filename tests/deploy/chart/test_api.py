@@ -3,11 +3,27 @@
 import itertools
 import json
 import re
+from pathlib import Path
 
 import pytest
-from tests.deploy.chart.control_plane import CHART, ROOT, Release, run, wait_for
-from tests.deploy.chart.kubelet import entries_of
 
+from tests.deploy.chart.control_plane import CONTROL_PLANE_TOOLS, Release, run, wait_for
+from tests.deploy.chart.kubelet import entries_of
+from tests.support.product import ROOT, under_test
+from tests.support.tools import Conda, Debian
+
+
+class Helm3(Conda):
+    """It goes by the name `helm3`, so that both versions can be on the PATH."""
+
+    def fetch(self, folder):
+        super().fetch(folder)
+        (folder / "bin/helm").rename(folder / "bin/helm3")
+
+
+pytestmark = [pytest.mark.full, pytest.mark.needs(*CONTROL_PLANE_TOOLS, Debian("git"), Helm3("kubernetes-helm=3.19.0"))]
+
+CHART = under_test().tree / "deploy/chart"
 KEY = "keys.jobs.allow={acquire:jobs/*}"
 MONITORING = "monitoring.serviceMonitor=true,monitoring.alerts=true,monitoring.labels.release=prometheus"
 OWN_SECRETS = "tls.source=secret,tls.nodeSecret=our-node,tls.adminSecret=our-admin"
@@ -22,7 +38,7 @@ VARIANTS = {
     "own Secrets": [OWN_SECRETS, KEY, "keys.jobs.existingSecret=ours", MONITORING, BACKUP],
     "restore": ["restore.secret=backup,restore.keys=keep"],
     "assigned user": [f"podSecurityContext.{field}=null" for field in ("runAsUser", "runAsGroup", "fsGroup")],
-    "all else": [f"--values={ROOT}/tests/chart/other-values.yaml"],
+    "all else": [f"--values={Path(__file__).parent}/other-values.yaml"],
 }
 numbers = itertools.count()
 
@@ -100,7 +116,7 @@ def mounted_secrets(workload):
 @both_helms
 def test_the_chart_passes_lint_and_has_the_version_of_the_program(release):
     run(release.program, "lint", "--strict", CHART)
-    version = re.search(r'^version = "(.+)"', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[1]
+    version = re.search(r'^version = "(.+)"', (under_test().tree / "Cargo.toml").read_text(), re.MULTILINE)[1]
     shown = run(release.program, "show", "chart", CHART).stdout.splitlines()
     assert {f"version: {version}", f"appVersion: {version}"} <= set(shown)
 
@@ -232,7 +248,7 @@ def test_the_service_monitor_has_a_key_and_the_labels_that_the_alerts_use(releas
     assert any(key["name"] in mounted_secrets(job) for job in objects["Job"])
 
     rules = [rule for group in objects["PrometheusRule"][0]["spec"]["groups"] for rule in group["rules"]]
-    source = (ROOT / "deploy/prometheus/alerts.yml").read_text()
+    source = (under_test().tree / "deploy/prometheus/alerts.yml").read_text()
     assert [rule["alert"] for rule in rules] == re.findall(r"- alert: (\w+)", source)
     assert f'job="{labels["job"]}"' in rules[0]["expr"]
     assert "{{ $labels.instance }}" in rules[0]["annotations"]["summary"]
@@ -358,7 +374,7 @@ def test_the_cluster_still_exists_after_a_rollback_but_not_after_an_uninstall(re
     assert may_create_a_cluster(release)
 
 
-@pytest.mark.parametrize("options", [[], ["--server-side"]])
+@pytest.mark.parametrize("options", [[], ["--server-side"]], ids=["client-side", "server-side"])
 def test_without_lookup_the_cluster_exists_until_the_values_deny_it(release, options):
     for values, expected in [("null", True), ("true", False), ("null", False), ("false", True)]:
         apply(release, release.helm("template", OWN_SECRETS, f"existingCluster={values}").stdout, *options)

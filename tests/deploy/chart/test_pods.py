@@ -10,10 +10,16 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
-import kubelet as stand_in
 import lockstead
 import pytest
-from tests.deploy.chart.control_plane import Release, run, wait_for
+
+from tests.deploy.chart import kubelet as stand_in
+from tests.deploy.chart.control_plane import CONTROL_PLANE_TOOLS, Release, run, wait_for
+from tests.support.packaging import IMAGE_TOOLS, make_release
+from tests.support.tools import Debian
+
+KUBELET_TOOLS = Debian("dnsmasq=dnsmasq-base", "/usr/share/doc/busybox-static=busybox-static")
+pytestmark = [pytest.mark.full, pytest.mark.needs(*CONTROL_PLANE_TOOLS, KUBELET_TOOLS, *IMAGE_TOOLS)]
 
 DOMAIN = "k8s.example"
 KEY = "keys.jobs.allow={acquire:jobs/*}"
@@ -23,9 +29,18 @@ TTL_S = 15
 REMOVED = 12
 
 
+@pytest.fixture(scope="session")
+def image_archive(tmp_path_factory):
+    """Its wider scope makes it come before the sandbox, in which cargo could fetch nothing."""
+    folder = tmp_path_factory.mktemp("image")
+    make_release(folder, "image")
+    [archive] = folder.glob("lockstead-*-image-*.tar")
+    return archive
+
+
 @pytest.fixture(scope="module")
-def kubelet(api, tmp_path_factory):
-    with stand_in.kubelet(api, os.environ["IMAGE_ARCHIVE"], tmp_path_factory.mktemp("kubelet"), DOMAIN) as running:
+def kubelet(image_archive, sandbox, api, tmp_path_factory):
+    with stand_in.kubelet(sandbox, api, image_archive, tmp_path_factory.mktemp("kubelet"), DOMAIN) as running:
         yield running
 
 

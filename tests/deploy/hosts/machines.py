@@ -5,12 +5,16 @@ here, so it starts none of the machine's services.
 """
 
 import os
-import socket
+import re
 import subprocess
-import threading
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support.expect import eventually
+from tests.support.name_server import NameServer
+from tests.support.sandbox import Sandbox, sandboxed
 
 NAME_SERVER = "192.0.2.254"
 TARGETS = ["sysinit", "basic", "multi-user", "network-online", "shutdown"]
@@ -46,37 +50,12 @@ def shell(commands: str) -> None:
     subprocess.run(["sh", "-ec", commands], check=True)
 
 
-class NameServer:
-    """It answers questions for IPv4 addresses, or drops all questions while it `is_down`."""
-
-    def __init__(self) -> None:
-        self.addresses: dict[str, str] = {}
-        self.is_down = False
-        self.socket = socket.socket(type=socket.SOCK_DGRAM)
-        self.socket.bind((NAME_SERVER, 53))
-        threading.Thread(target=self.serve, daemon=True).start()
-
-    def serve(self) -> None:
-        while True:
-            query, asker = self.socket.recvfrom(512)
-            if not self.is_down:
-                self.socket.sendto(self.answer(query), asker)
-
-    def answer(self, query: bytes) -> bytes:
-        labels, at = [], 12
-        while length := query[at]:
-            labels.append(query[at + 1 : at + 1 + length].decode())
-            at += 1 + length
-        address, wants_ipv4 = self.addresses.get(".".join(labels)), query[at + 1 : at + 3] == b"\0\1"
-        record = b"\xc0\x0c\0\1\0\1\0\0\0\0\0\4" + socket.inet_aton(address) if address and wants_ipv4 else b""
-        header = query[:2] + bytes([0x81, 0x80 if address else 0x83, 0, 1, 0, bool(record), 0, 0, 0, 0])
-        return header + query[12 : at + 5] + record
-
-
 class Network:
-    """This process is the administrator's machine. It must have network, mount and PID namespaces of its own."""
+    """This process is the administrator's machine."""
 
-    def __init__(self, folder: Path, cgroup: Path) -> None:
+    def __init__(self, sandbox: Sandbox, dns: NameServer, folder: Path, cgroup: Path) -> None:
+        self.sandbox = sandbox
+        self.dns = dns
         self.folder, self.cgroup, self.programs = folder, cgroup, folder / "bin"
         self.programs.mkdir()
         for name, script in ("ssh", SSH), ("scp", SCP):
@@ -84,8 +63,6 @@ class Network:
             (self.programs / name).chmod(0o755)
         (folder / "resolv.conf").write_text(f"nameserver {NAME_SERVER}\n")
         subprocess.run(["mount", "--bind", folder / "resolv.conf", "/etc/resolv.conf"], check=True)
-        shell(f"ip link set lo up; ip link add lan up type bridge; ip addr add {NAME_SERVER}/24 dev lan")
-        self.dns = NameServer()
 
     def boot(self, name: str) -> Path:
         """Starts a host, and returns its root directory. The node's output goes to /node.log there."""
@@ -105,7 +82,7 @@ class Network:
             (root / "etc" / path).write_text(text)
         cgroup.mkdir()
         enter = 'echo $$ >"$0/cgroup.procs"; exec unshare --mount --net --pid --cgroup --uts --ipc --fork sh -ec "$1"'
-        parent = subprocess.Popen(["sh", "-ec", enter, cgroup, BOOT], env=os.environ | {"ROOT": str(root)}).pid
+        parent = self.sandbox.start("sh", "-ec", enter, cgroup, BOOT, env=os.environ | {"ROOT": str(root)}).pid
         pid = eventually("a host", lambda: subprocess.getoutput(f"pgrep --parent {parent}"))
         (self.programs / f"{name}.pid").write_text(pid)
         address = self.dns.addresses[name] = f"192.0.2.{number}"
@@ -113,3 +90,25 @@ class Network:
         shell(f"nsenter --net --target {int(pid)} sh -ec 'ip addr add {address}/24 dev eth0; ip link set eth0 up'")
         eventually("systemd runs", Path(f"/proc/{int(pid)}/root/run/systemd/private").exists)
         return root
+
+
+@contextmanager
+def new_network(folder: Path) -> Iterator[Network]:
+    with new_cgroup() as cgroup, sandboxed() as sandbox:
+        shell(f"ip link add lan up type bridge; ip addr add {NAME_SERVER}/24 dev lan")
+        with NameServer(NAME_SERVER) as dns:
+            yield Network(sandbox, dns, folder, cgroup)
+
+
+@contextmanager
+def new_cgroup() -> Iterator[Path]:
+    """The hosts' cgroups lie below this process's own."""
+    search = "findmnt", "--noheadings", "--first-only", "--types=cgroup2", "--output=TARGET"
+    mounted = subprocess.check_output(search, text=True).strip()
+    own = re.search(r"(?m)^0::/(.*)", Path("/proc/self/cgroup").read_text())[1]
+    cgroup = Path(tempfile.mkdtemp(prefix="lockstead-hosts-", dir=Path(mounted, own)))
+    try:
+        yield cgroup
+    finally:
+        for group, _, _ in os.walk(cgroup, topdown=False):
+            os.rmdir(group)

@@ -1,67 +1,28 @@
 """A stand-in for a container engine: chroot and namespaces, a bridge, DNS and published ports.
 
-It changes the network and the mounts of its process, so it needs namespaces of its own, which take it all with them.
+It changes the network and the mounts, so it runs in a sandbox, which takes it all with it.
 """
 
-import json
 import os
 import shutil
 import signal
-import socket
-import struct
 import subprocess
-import tarfile
-import threading
+from contextlib import contextmanager
 
-from tests.support.expect import eventually
 from tests.deploy.packages.support import attempt, check, run
+from tests.support.expect import eventually
+from tests.support.name_server import NameServer
+from tests.support.sandbox import sandboxed
 
 NETWORK = "10.213.0"
 GATEWAY = f"{NETWORK}.1"
 
 
-class Image:
-    """An archive as `docker load` reads it, unpacked."""
-
-    def __init__(self, archive, folder):
-        self.root = folder
-        with tarfile.open(archive) as files:
-            (manifest,) = json.load(files.extractfile("manifest.json"))
-            description = json.load(files.extractfile(manifest["Config"]))
-            folder.mkdir()
-            for layer in manifest["Layers"]:
-                unpack = "tar", "--extract", "--numeric-owner", "--directory", folder
-                subprocess.run(unpack, input=files.extractfile(layer).read(), check=True)
-        self.names, self.arch, self.config = manifest["RepoTags"], description["architecture"], description["config"]
-
-
 class Engine:
-    def __init__(self, folder):
-        check(os.getpid() == 1, "namespaces of its own")
-        self.folder, self.addresses = folder, {}
-        # For the names of the network namespaces.
-        run("mount", "-t", "tmpfs", "tmpfs", "/run")
-        ip(
-            "link set lo up",
-            "link add engine type bridge",
-            f"address add {GATEWAY}/24 dev engine",
-            "link set engine up",
-        )
-        server = socket.socket(type=socket.SOCK_DGRAM)
-        server.bind((GATEWAY, 53))
-        threading.Thread(target=self.answer_dns, args=[server], daemon=True).start()
-
-    def answer_dns(self, server):
-        """Answers for the names of the containers, with IPv4 addresses only (RFC 1035, section 4.1)."""
-        while True:
-            query, sender = server.recvfrom(512)
-            end = query.index(0, 12) + 5
-            address = self.addresses.get(query[13 : end - 5].decode(errors="replace"))
-            record = b""
-            if address and query[end - 4 : end - 2] == b"\0\1":
-                record = struct.pack("!HHHIH", 0xC00C, 1, 1, 0, 4) + socket.inet_aton(address)
-            header = struct.pack("!HHHHH", 0x8580 if address else 0x8583, 1, bool(record), 0, 0)
-            server.sendto(query[:2] + header + query[12:end] + record, sender)
+    def __init__(self, sandbox, dns, folder):
+        self.sandbox = sandbox
+        self.addresses = dns.addresses
+        self.folder = folder
 
     def connect(self, name):
         """Makes the network namespace of a container, and returns its address."""
@@ -74,6 +35,7 @@ class Engine:
 class Container:
     def __init__(self, engine, image, name, *, command=None, environment=None, read_only=False, files=None):
         """`files` are folders to put into the container, by their paths there."""
+        self.sandbox = engine.sandbox
         self.image, self.name, self.address = image, name, engine.connect(name)
         self.command = image.config["Entrypoint"] + (command or image.config["Cmd"])
         self.environment = dict(pair.split("=", 1) for pair in image.config["Env"]) | (environment or {})
@@ -108,7 +70,7 @@ class Container:
     def start(self):
         with self.log.open("a") as log:
             command = "unshare", "--pid", "--fork", *self.inside(self.command)
-            self.process = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+            self.process = self.sandbox.start(*command, stdout=log, stderr=log, start_new_session=True)
 
     def stop(self):
         """By SIGTERM to its process 1. The signal also reaches `unshare`, which ignores it."""
@@ -117,7 +79,7 @@ class Container:
 
     def publish(self, host, published, target):
         listen = f"TCP-LISTEN:{published},bind={host},reuseaddr,fork"
-        forwarder = subprocess.Popen(["socat", listen, f"TCP:{self.address}:{target}"], stderr=subprocess.DEVNULL)
+        forwarder = self.sandbox.start("socat", listen, f"TCP:{self.address}:{target}", stderr=subprocess.DEVNULL)
         eventually(f"port {published} is open", lambda: f"{host}:{published} " in run("ss", "-Hltn"))
         return forwarder
 
@@ -132,6 +94,16 @@ class Container:
             return self.is_healthy()
 
         eventually(f"{self.name} is healthy", is_up, within=90)
+
+
+@contextmanager
+def new_engine(folder):
+    with sandboxed() as sandbox:
+        # For the names of the network namespaces.
+        run("mount", "-t", "tmpfs", "tmpfs", "/run")
+        ip("link add engine type bridge", f"address add {GATEWAY}/24 dev engine", "link set engine up")
+        with NameServer(GATEWAY) as dns:
+            yield Engine(sandbox, dns, folder)
 
 
 def ip(*commands):

@@ -1,10 +1,11 @@
-"""Each package of the program has the licences of the code that is linked into it."""
+"""The licences in the packages of the program, for either CPU."""
 
 import re
 import zipfile
 
-from tests.deploy.packages.engine import Image
-from tests.deploy.packages.support import ROOT, attempt, check, run
+from tests.deploy.packages.support import check, run
+from tests.support.packaging import Image
+from tests.support.product import under_test
 
 FILE = "THIRD-PARTY-NOTICES"
 # How a heading begins, and words from one of its texts.
@@ -39,28 +40,10 @@ def check_complete(notices, target):
         check(any(name.startswith(heading) and words in text for name, text in texts), f"'{words}' below '{heading}'")
     check("<copyright holders>" not in notices.partition("\nThe standard library")[0], "no blank copyright line")
 
-    tree = run("cargo", "tree", "--locked", "--edges=normal", "--prefix=none", f"--target={target}", cwd=ROOT)
+    tree = run(
+        "cargo", "tree", "--locked", "--edges=normal", "--prefix=none", f"--target={target}", cwd=under_test().tree
+    )
     linked = {" ".join(crate) for crate in re.findall(r"^(?!lockstead)(\S+) v(\S+)", tree, re.MULTILINE)}
     check(len(linked) > 100, "cargo lists the linked crates", tree)
     missing = linked - {name for name, text in texts if re.search("permission|redistribution", text, re.IGNORECASE)}
     check(not missing, "a licence for each linked crate", f"none for {sorted(missing)}")
-
-
-def in_each_package(release, app):
-    host = run("rustc", "--print", "host-tuple").strip()
-    check_complete(packed_notices(release.files, release.arch, app), host)
-
-
-def crate_without_licence_file(release, app):
-    """It stops the release."""
-    copy = app / "copy"
-    run("git", "clone", "--quiet", "--shared", release.copy, copy)
-    run("cargo", "new", "--lib", "--vcs=none", "bare", cwd=app)
-    manifest = app / "bare/Cargo.toml"
-    manifest.write_text(manifest.read_text().replace("[package]", '[package]\nlicense = "MIT"'))
-    run("cargo", "add", "--offline", "--package=lockstead", "--path", app / "bare", cwd=copy)
-    ran = attempt(copy / "deploy/release", "--out", app / "out", "--program", release.program, "tarball")
-    check(ran.returncode and "bare 0.1.0 has no licence file" in ran.stdout, "the crate is refused", ran.stdout)
-
-
-CHECKS = {"notices": in_each_package, "notices-missing": crate_without_licence_file}

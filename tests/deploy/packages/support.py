@@ -3,13 +3,28 @@
 import os
 import re
 import subprocess
+import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.support.expect import Unexpected
+import pytest
 
-ROOT = Path(__file__).resolve().parents[2]
-TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+from tests.support.expect import Unexpected
+from tests.support.packaging import HELM, IMAGE_TOOLS
+from tests.support.product import TARGET, under_test
+from tests.support.tools import AS_ROOT, JAVA, NODE, PHP, PYTHON_PACKAGES, RUBY, Debian
+
+# For each test that takes the fixture `release`, which builds all parts.
+RELEASE_MARKS = [
+    pytest.mark.full,
+    pytest.mark.needs(AS_ROOT, Debian("composer", "npm"), JAVA, NODE, PHP, RUBY, *IMAGE_TOOLS, HELM, PYTHON_PACKAGES),
+]
+# Where the docs have the commands that install a client.
+SOURCES = {
+    "git": ("docs/clients.md", "Clients"),
+    "release": ("docs/install.md", "From a release"),
+    "folder": ("docs/install.md", "From a folder"),
+}
 # Reserved for tests, and never asked: git is told to read a local repository in its place.
 GO_REPOSITORY = "git.test/lockstead.git"
 
@@ -65,7 +80,9 @@ class Release:
 
 
 def section(page, heading):
-    found = re.search(rf"^#+ {heading}\n(.*?)(?=^#+ |\Z)", (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+    found = re.search(
+        rf"^#+ {heading}\n(.*?)(?=^#+ |\Z)", (under_test().tree / page).read_text(), re.MULTILINE | re.DOTALL
+    )
     check(found, f"{page} has the heading '{heading}'")
     return found[1]
 
@@ -97,3 +114,14 @@ def commit_all(folder):
     run("git", "add", "--all", cwd=folder)
     author = "-c", "user.name=Test", "-c", "user.email=test@lockstead.test", "-c", "commit.gpgsign=false"
     run("git", *author, "commit", "--quiet", "--allow-empty", "--message", "Test", cwd=folder)
+
+
+def virtual_environment(app):
+    """The variables with which pip installs into a new environment in `env`."""
+    run(sys.executable, "-m", "venv", "--without-pip", "env", cwd=app)
+    return {"PIP_PYTHON": f"{app}/env/bin/python", "PIP_DISABLE_PIP_VERSION_CHECK": "1", "PYTHONPATH": ""}
+
+
+def push_branches(copy, **variables):
+    lines = re.search("```sh\n(.*?)```", section("docs/install.md", "Branches for npm and Composer"), re.DOTALL)[1]
+    shell([lines], copy, **variables)

@@ -1,11 +1,11 @@
 """The program, installed by each of its lines in the docs, runs a node and takes a lock from it."""
 
 import json
-from pathlib import Path
 
-from tests.deploy.packages.clients import virtual_environment
+from tests.deploy.packages.support import RELEASE_MARKS, check, run, shell, virtual_environment
 from tests.support.cluster import Cluster
-from tests.deploy.packages.support import check, run, shell
+
+pytestmark = RELEASE_MARKS
 
 TABLE = "docs/install.md", "The program"
 
@@ -21,7 +21,7 @@ def takes_a_lock(program, app):
     check(said.removeprefix("fence ").strip().isdigit(), "the job gets a fencing token", said)
 
 
-def tarball(release, app):
+def test_the_program_from_the_tarball_takes_a_lock(release, app):
     shell(release.commands(*TABLE, "tarball"), app, **release.variables)
     (folder,) = app.iterdir()
     for file in "LICENSE", "deploy/lockstead.service", "deploy/lockstead.toml", "share/man/man1/lockstead-exec.1":
@@ -32,7 +32,7 @@ def tarball(release, app):
     takes_a_lock(folder / "lockstead", app)
 
 
-def wheel(release, app):
+def test_the_program_from_the_wheel_takes_a_lock(release, app):
     """Together with the client. To uninstall one leaves the other whole."""
     pip = virtual_environment(app) | release.variables
     shell([*release.commands(*TABLE, "wheel"), "pip install --no-index --find-links $FILES lockstead"], app, **pip)
@@ -43,32 +43,23 @@ def wheel(release, app):
     run("env/bin/python", "-c", use_client, cwd=app, **pip)
 
 
-def deb(release, app):
-    (install,) = release.commands(*TABLE, ".deb")
-    isolated = "unshare", "--mount", "--net", "--pid", "--fork", "--kill-child"
-    run(*isolated, Path(__file__).with_name("deb"), app, install, **release.variables)
-
-
 def cargo_install(release, app, command):
     environment = release.variables | release.cheap_cargo
     shell([f"{command} --debug"], app, CARGO_INSTALL_ROOT=str(app), **environment)
     takes_a_lock(app / "bin/lockstead", app)
 
 
-def from_git(release, app):
+def test_the_program_from_git_takes_a_lock(release, app):
     # Cargo doesn't look at the times of files in its git checkouts, and would reuse our crates of another commit.
     ours = [f"--package={crate.stem.removesuffix(f'-{release.version}')}" for crate in release.files.glob("*.crate")]
     run("cargo", "clean", *ours, cwd=release.copy, **release.cheap_cargo)
     cargo_install(release, app, *release.commands(*TABLE, "git"))
 
 
-def from_crates(release, app):
+def test_the_program_from_the_crates_takes_a_lock(release, app):
     release.unpack_crates(app)
     # The lock file has the checksums of a registry for our crates, so cargo must be allowed to change it.
     folder = app / f"crates/lockstead-{release.version}"
     packages = json.loads(run("cargo", "metadata", "--quiet", "--format-version=1", cwd=folder))["packages"]
     check("lockstead-chaos" not in {package["name"] for package in packages}, "the crate needs no test helpers")
     cargo_install(release, app, f"cargo install --locked --path {folder}")
-
-
-CHECKS = {"tarball": tarball, "wheel": wheel, "deb": deb, "program-git": from_git, "program-crates": from_crates}

@@ -4,13 +4,16 @@ import os
 import re
 import shutil
 import zipfile
-from functools import partial
 
-from tests.deploy.packages.clients import SOURCES
-from tests.deploy.packages.support import TARGET, check, run, shell
+import pytest
+
+from tests.deploy.packages.support import RELEASE_MARKS, SOURCES, check, run, shell
+from tests.support.cache import CACHE, exclusively
+
+pytestmark = RELEASE_MARKS
 
 # Not the user's repository. It is kept between runs, so that Maven's plugins are fetched once.
-REPOSITORY = TARGET / "tools/maven"
+REPOSITORY = CACHE / "maven-for-packages"
 POM = """<project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>test</groupId><artifactId>app</artifactId><version>1</version>
@@ -35,9 +38,17 @@ CONTENTS = {
 }
 
 
-def examples_run(source, release, app):
-    shutil.rmtree(REPOSITORY / "lockstead", ignore_errors=True)
-    options = f"{os.environ.get('MAVEN_OPTS', '')} -Dmaven.repo.local={REPOSITORY}"
+@pytest.fixture
+def repository():
+    """Maven's repository without the client, for this test alone."""
+    with exclusively(REPOSITORY.name):
+        shutil.rmtree(REPOSITORY / "lockstead", ignore_errors=True)
+        yield REPOSITORY
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_the_installed_client_runs_its_examples(source, release, app, repository):
+    options = f"{os.environ.get('MAVEN_OPTS', '')} -Dmaven.repo.local={repository}"
     environment = release.variables | {"MAVEN_OPTS": options}
     shell(release.commands(*SOURCES[source], "Java"), app, **environment)
     (app / "pom.xml").write_text(POM % release.version)
@@ -55,7 +66,7 @@ def examples_run(source, release, app):
         check(said == "worked\n", f"this example works: {example[1]}", said)
 
 
-def jars(release, app):
+def test_the_jars_have_their_files_and_no_foreign_class(release):
     """Only the client's own packages are in its jar, so no class can clash with an application's."""
     for ending, needed in CONTENTS.items():
         with zipfile.ZipFile(release.files / f"lockstead-{release.version}{ending}") as jar:
@@ -63,6 +74,3 @@ def jars(release, app):
         check(set(needed) <= set(names), f"the {ending} has {needed}")
         foreign = [name for name in names if name.endswith(".class") and not name.startswith("lockstead/")]
         check(not foreign, "all classes are below lockstead/", foreign)
-
-
-CHECKS = {f"java-{source}": partial(examples_run, source) for source in SOURCES} | {"java-jars": jars}

@@ -3,18 +3,18 @@
 import json
 import os
 import shutil
-import sys
-from functools import partial
+from dataclasses import replace
 
-from tests.deploy.packages import examples
-from tests.deploy.packages.support import GO_REPOSITORY, check, run, shell
+import pytest
 
-# Where the docs have the commands.
-SOURCES = {
-    "git": ("docs/clients.md", "Clients"),
-    "release": ("docs/install.md", "From a release"),
-    "folder": ("docs/install.md", "From a folder"),
-}
+from tests.deploy.packages.support import GO_REPOSITORY, RELEASE_MARKS, SOURCES, check, shell, virtual_environment
+from tests.support.examples import hosts, sources
+from tests.support.examples.blocks import examples_of
+from tests.support.expect import Unexpected
+from tests.support.tools import GO, Debian
+
+pytestmark = [*RELEASE_MARKS, pytest.mark.needs(Debian("bundle=bundler"), GO)]
+
 # The examples run without these files, but they belong to the packages.
 ALSO_NEEDED = {
     "go": ["LICENSE"],
@@ -53,12 +53,6 @@ def php(release, app, commands, environment):
     return {}
 
 
-def virtual_environment(app):
-    """The variables with which pip installs into a new environment in `env`."""
-    run(sys.executable, "-m", "venv", "--without-pip", "env", cwd=app)
-    return {"PIP_PYTHON": f"{app}/env/bin/python", "PIP_DISABLE_PIP_VERSION_CHECK": "1", "PYTHONPATH": ""}
-
-
 def python(release, app, commands, environment):
     shell(commands, app, **environment, **virtual_environment(app))
     return {"PATH": f"{app}/env/bin:{os.environ['PATH']}", "PYTHONPATH": ""}
@@ -84,17 +78,34 @@ LANGUAGES = {
 }
 
 
+def run_printed(page, tag, release, app, **changes):
+    """Runs the examples of a page in the folder `app`. The changes are to the fields of `sources.Program`."""
+    examples = [example for example in examples_of(page) if example.language == tag]
+    check(examples, f"{page} has examples in {tag}")
+    for example in examples:
+        try:
+            hosts.check(example, release.program, lambda local: replace(sources.write(local, app), **changes))
+        except Unexpected as error:
+            raise Unexpected(f"{example}: {error}") from None
+
+
 def examples_run(language, source, release, app, commands=None):
     install, row, tag = LANGUAGES[language]
     client = release.copy / "crates/clients" / language
     environment = install(release, app, commands or release.commands(*SOURCES[source], row), release.variables)
-    examples.run(examples.of(client / "README.md", tag), release, app, environment=environment)
+    run_printed(client / "README.md", tag, release, app, environment=environment)
     for pattern in ALSO_NEEDED[language] if source == "release" else []:
         for file in list(client.glob(pattern)) or [client / pattern]:
             check(any(app.rglob(str(file.relative_to(client)))), f"the package has {file.relative_to(client)}")
 
 
-def python_sdist(release, app):
+@pytest.mark.parametrize("source", SOURCES)
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_an_installed_client_runs_its_examples(language, source, release, app):
+    examples_run(language, source, release, app)
+
+
+def test_the_python_client_from_its_sdist_runs_its_examples(release, app):
     examples_run("python", "release", release, app, [f"pip install $FILES/lockstead-{release.version}.tar.gz"])
 
 
@@ -109,20 +120,15 @@ def rust(release, app, commands):
     build = ["cargo", "build", "--quiet", "--bin", "example"]
     command = [f"{environment['CARGO_TARGET_DIR']}/debug/example"]
     # Rust has no README of its own.
-    printed = examples.of(release.copy / "docs/clients.md", "rust")
-    examples.run(printed, release, app, build=build, command=command, environment=environment)
+    page = release.copy / "docs/clients.md"
+    run_printed(page, "rust", release, app, build=build, command=command, environment=environment)
 
 
-def rust_by_docs(source, release, app):
+@pytest.mark.parametrize("source", ["git", "folder"])
+def test_the_installed_rust_client_runs_its_examples(source, release, app):
     rust(release, app, release.commands(*SOURCES[source], "Rust"))
 
 
-def rust_from_crate(release, app):
+def test_the_rust_client_from_its_crate_runs_its_examples(release, app):
     release.unpack_crates(app)
     rust(release, app, [f"echo 'lockstead-client = \"{release.version}\"' >>Cargo.toml"])
-
-
-CHECKS = {f"{name}-{source}": partial(examples_run, name, source) for name in LANGUAGES for source in SOURCES}
-CHECKS["python-sdist"] = python_sdist
-CHECKS |= {f"rust-{source}": partial(rust_by_docs, source) for source in ("git", "folder")}
-CHECKS["rust-crate"] = rust_from_crate

@@ -1,26 +1,26 @@
-#!/usr/bin/env python3
-"""Runs the commands of docs/deploy.md as they are printed, on three hosts with systemd and host names. It needs root.
+"""The commands of docs/deploy.md as they are printed, on hosts with systemd and host names. Each test gets new hosts."""
 
-Before that, a single node must start and take renewed certificates under each usual umask, from the package and from
-the tarball. Afterwards a holder must keep its lock while DNS is down and the leader is killed, and the cluster
-must come back from a cold start, and create no second one without its data. Run it by `.ci/full three-hosts`.
-"""
-
-import argparse
 import os
 import re
 import shutil
 import subprocess
-import sys
-import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import chdir, contextmanager, suppress
 from pathlib import Path
 
-from blocks import BLOCK, ROOT
-from tests.support.driver import PROGRAM
+import pytest
+
+from tests.deploy.hosts.machines import Network, new_network
+from tests.support.examples.blocks import BLOCK
 from tests.support.expect import Unexpected, eventually
-from tests.deploy.hosts.machines import Network
+from tests.support.product import under_test
+from tests.support.sandbox import SANDBOX_TOOLS
+from tests.support.tools import Debian
+
+HOST_PROGRAMS = Debian(
+    "/usr/lib/openssh/sftp-server=openssh-sftp-server", "pgrep=procps", "scp=openssh-client", "systemctl=systemd"
+)
+pytestmark = [pytest.mark.full, pytest.mark.needs(*SANDBOX_TOOLS, HOST_PROGRAMS)]
 
 HOSTS = ["n1.example", "n2.example", "n3.example"]
 SINGLE = "single.example"
@@ -36,9 +36,20 @@ CHECK = "lockstead serve --check --config /etc/lockstead/lockstead.toml"
 AS_ADMIN = ". cluster/admin/env.sh; "
 
 
+@pytest.fixture
+def network(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
+    with new_network(tmp_path) as network, chdir(tmp_path):
+        (network.programs / "lockstead").symlink_to(program)
+        monkeypatch.setenv("PATH", str(network.programs), prepend=os.pathsep)
+        yield network
+    # pytest shows this only if the test has failed.
+    for log in sorted(tmp_path.glob("*/node.log")):
+        print(f"--- {log.parent.name}", *log.read_text().splitlines()[-15:], sep="\n")
+
+
 def printed(heading: str) -> str:
     """The first block under a heading of the page."""
-    return BLOCK.search((ROOT / "docs/deploy.md").read_text().partition(f"# {heading}\n")[2])[3]
+    return BLOCK.search((under_test().tree / "docs/deploy.md").read_text().partition(f"# {heading}\n")[2])[3]
 
 
 def run(commands: str) -> str:
@@ -64,21 +75,16 @@ def holding() -> Iterator[subprocess.Popen[str]]:
         expect(holder.returncode == 0, f"the holder keeps its lock; it exits with {holder.returncode}")
 
 
-def boot(network: Network, lockstead: Path) -> None:
-    for host in [*HOSTS, SINGLE]:
-        unpacked = network.boot(host) / "tarball"
-        shutil.copytree(ROOT / "deploy", unpacked / "deploy")
-        shutil.copy(lockstead, unpacked / "lockstead")
-
-
 def on_host(host: str, commands: str) -> str:
     return run(f"ssh root@{host} 'cd /tarball && sh -e' <<'END'\n{commands}\nEND")
 
 
-def install(host: str, source: str, umask: str) -> None:
-    """Installs from the `package` or the `tarball`, in place of an earlier install."""
-    wipe = "systemctl disable --now lockstead || true; userdel lockstead || true"
-    on_host(host, f"{wipe}; rm -rf /etc/lockstead /var/lib/lockstead /node.log; echo {umask} >/etc/umask")
+def install(network: Network, host: str, source: str, umask: str) -> None:
+    """Boots a host, and installs from the `package` or the `tarball`."""
+    unpacked = network.boot(host) / "tarball"
+    shutil.copytree(under_test().tree / "deploy", unpacked / "deploy")
+    shutil.copy(under_test().program, unpacked / "lockstead")
+    on_host(host, f"echo {umask} >/etc/umask")
     on_host(host, PACKAGE if source == "package" else printed("Install on a host with systemd"))
 
 
@@ -93,9 +99,13 @@ def expect_private_key(when: str) -> None:
     expect("denied" in said, f"other users can't read the key {when}")
 
 
-def start_and_renew(source: str, umask: str) -> None:
-    install(SINGLE, source, umask)
-    said = run(f"rm -rf single; umask {umask}; lockstead setup single --node {SINGLE}")
+@pytest.mark.parametrize("umask", UMASKS)
+@pytest.mark.parametrize("source", ["package", "tarball"])
+def test_a_node_starts_and_takes_renewed_certificates_under_any_umask(
+    network: Network, source: str, umask: str
+) -> None:
+    install(network, SINGLE, source, umask)
+    said = run(f"umask {umask}; lockstead setup single --node {SINGLE}")
     run(commands_in(said, "scp"))
     expect_private_key("after the copy")
     expect(on_host(SINGLE, CHECK).startswith("ok: "), "the check foresees the rights that the unit gives")
@@ -111,18 +121,9 @@ def start_and_renew(source: str, umask: str) -> None:
     expect_private_key("after a renewal")
 
 
-def any_umask(_: Network) -> None:
-    for source in "package", "tarball":
-        for umask in UMASKS:
-            try:
-                start_and_renew(source, umask)
-            except Unexpected as error:
-                raise Unexpected(f"from the {source}, with umask {umask}: {error}") from error
-
-
-def check_before_the_first_start(_: Network) -> None:
-    install(SINGLE, "tarball", "022")
-    run(commands_in(run(f"rm -rf single; lockstead setup single --node {SINGLE}"), "scp"))
+def test_the_check_foresees_the_rights_of_the_node_before_its_first_start(network: Network) -> None:
+    install(network, SINGLE, "tarball", "022")
+    run(commands_in(run(f"lockstead setup single --node {SINGLE}"), "scp"))
     drop_in = "/etc/systemd/system/lockstead.service.d/user.conf"
     key = "/etc/lockstead/tls/node.pem"
     for change, expected in [
@@ -142,13 +143,18 @@ def check_before_the_first_start(_: Network) -> None:
         expect(re.search(expected, said), f"after `{change}`, the check says {expected}, and not:\n{said}")
 
 
-def set_up(_: Network) -> None:
+def set_up(network: Network) -> None:
     for host, source, umask in zip(HOSTS, ["package", "package", "tarball"], UMASKS, strict=False):
-        install(host, source, umask)
+        install(network, host, source, umask)
     print(run(printed("Three hosts")))
 
 
-def rolling_restart(_: Network) -> None:
+def test_the_printed_commands_set_up_three_hosts(network: Network) -> None:
+    set_up(network)
+
+
+def test_a_holder_keeps_its_lock_through_a_rolling_restart(network: Network) -> None:
+    set_up(network)
     with holding():
         run(printed("Stop and restart"))
         for host in HOSTS:
@@ -162,7 +168,10 @@ def rolling_restart(_: Network) -> None:
     eventually("the new certificate", lambda: "now using the new certificates" in run("ssh n1.example cat /node.log"))
 
 
-def dns_outage(network: Network) -> None:
+def test_a_holder_keeps_its_lock_while_dns_is_down_and_the_leader_is_killed(network: Network) -> None:
+    set_up(network)
+    # The nodes must not depend on the addresses that they looked up to create the cluster.
+    run(printed("Stop and restart"))
     leader = run(f"{AS_ADMIN}lockstead member list")
     leader = next(host for host in HOSTS if re.search(rf"(?m)^(?=.*leader).*{host}", leader))
     with holding() as holder:
@@ -176,7 +185,8 @@ def dns_outage(network: Network) -> None:
         expect(holder.poll() is None, f"the holder keeps its lock without DNS; it exits with {holder.poll()}")
 
 
-def cold_start(_: Network) -> None:
+def test_the_cluster_survives_a_cold_start_and_creates_no_second_one_without_its_data(network: Network) -> None:
+    set_up(network)
     each = f"for host in {' '.join(HOSTS)}; do ssh $host"
     run(f"{each} systemctl stop lockstead; done; {each} systemctl start lockstead; done; {AS_ADMIN}lockstead list")
     run(f"{each} rm -r /var/lib/lockstead/node; done")
@@ -185,49 +195,3 @@ def cold_start(_: Network) -> None:
     # Not even a new copy of the files allows a second cluster.
     run(printed("Three hosts").partition("\n")[2].replace("lockstead status", ""))
     run(f"{each} grep -q forbids.creating.one /node.log; done")
-
-
-def inside(lockstead: Path, folder: Path, cgroup: Path) -> bool:
-    network = Network(folder, cgroup)
-    (network.programs / "lockstead").symlink_to(lockstead)
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith("LOCKSTEAD_")}
-    os.environ.clear()
-    os.environ.update(inherited, PATH=f"{network.programs}:{inherited['PATH']}")
-    os.chdir(folder)
-    boot(network, lockstead)
-    has_failed = False
-    for step in any_umask, check_before_the_first_start, set_up, rolling_restart, dns_outage, cold_start:
-        try:
-            step(network)
-            print(f"three hosts: {step.__name__}: passed", flush=True)
-        except (Unexpected, subprocess.TimeoutExpired) as error:
-            has_failed = True
-            print(f"three hosts: {step.__name__}: FAILED: {error}", flush=True)
-            subprocess.run(["tail", "-n", "15", *(f"{host}/node.log" for host in [*HOSTS, SINGLE])], check=False)
-    return has_failed
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--bin", type=Path, default=PROGRAM, help="the program [default: %(default)s]")
-    parser.add_argument("--inside", type=Path, nargs=2, help=argparse.SUPPRESS)
-    args = parser.parse_args()
-    if args.inside and os.getpid() == 1:
-        return inside(args.bin, *args.inside)
-    # The hosts' cgroups lie below this process's own.
-    mounted = run("findmnt --noheadings --first-only --types cgroup2 --output TARGET").strip()
-    own = re.search(r"(?m)^0::/(.*)", Path("/proc/self/cgroup").read_text())[1]
-    cgroup = Path(tempfile.mkdtemp(prefix="lockstead-hosts-", dir=Path(mounted, own)))
-    try:
-        with tempfile.TemporaryDirectory(prefix="lockstead-hosts-") as folder:
-            # All processes end with the first one of the new PID namespace.
-            unshare = ["unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc", sys.executable, "-B"]
-            script = [Path(__file__).resolve(), "--bin", args.bin.resolve(), "--inside", folder, cgroup]
-            return subprocess.run(unshare + script, stdin=subprocess.DEVNULL, check=False).returncode
-    finally:
-        for group, _, _ in os.walk(cgroup, topdown=False):
-            os.rmdir(group)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

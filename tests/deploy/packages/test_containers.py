@@ -1,17 +1,37 @@
-"""The image and the Compose file, run by the stand-in of engine.py. Each check runs this file in new namespaces."""
+"""The image and the Compose file, run by the stand-in of engine.py."""
 
 import json
 import re
-import sys
 from functools import partial
-from pathlib import Path
 
-from tests.deploy.packages.engine import Container, Engine, Image
-from tests.support.expect import Unexpected
-from tests.deploy.packages.support import check, run, section
+import pytest
+
+from tests.deploy.packages.engine import Container, new_engine
+from tests.deploy.packages.support import RELEASE_MARKS, check, run, section
+from tests.support.packaging import Image
+from tests.support.sandbox import SANDBOX_TOOLS
+from tests.support.tools import Conda, Debian
+
+pytestmark = [pytest.mark.needs(*SANDBOX_TOOLS, Debian("socat")), *RELEASE_MARKS]
 
 
-def image_alone(engine, image, compose_file):
+@pytest.fixture
+def engine(app):
+    with new_engine(app) as started:
+        yield started
+
+
+@pytest.fixture
+def image(release, app):
+    return Image(release.files / f"lockstead-{release.version}-image-{release.arch}.tar", app / "image")
+
+
+def test_the_image_is_for_this_cpu_and_has_a_health_check(release, image):
+    check(image.arch == release.arch, f"an image for {release.arch}", image.arch)
+    check("Healthcheck" in image.config, "the image has a health check")
+
+
+def test_the_image_runs_a_node_with_and_without_tls(engine, image):
     lockstead = image.root / "lockstead"
     check(image.config["User"] == "65532:65532", "the image doesn't run as root", image.config["User"])
     check((image.root / "tmp").stat().st_mode & 0o7777 == 0o1777, "/tmp is open to all")
@@ -37,7 +57,10 @@ def image_alone(engine, image, compose_file):
     secure.stop()
 
 
-def compose(engine, image, compose_file):
+# Debian 12 has only the first version of Compose.
+@pytest.mark.needs(Conda("docker-compose=5.5.1"))
+def test_the_nodes_of_the_compose_file_keep_a_lock_through_restarts(release, engine, image):
+    compose_file = release.files / f"lockstead-{release.version}-compose.yaml"
     services = json.loads(run("docker-compose", "--file", compose_file, "config", "--format", "json"))["services"]
     check(len(services) == 3, "three nodes", list(services))
     volumes = {(volume["source"], volume["target"]) for service in services.values() for volume in service["volumes"]}
@@ -45,7 +68,7 @@ def compose(engine, image, compose_file):
 
     nodes = []
     for name, service in services.items():
-        check(service["image"] in image.names, f"the image is {image.names}", service["image"])
+        check(service["image"] == image.name, f"the image is {image.name}", service["image"])
         options = {option: service[option] for option in ("command", "environment", "read_only")}
         nodes.append(Container(engine, image, name, **options))
         for port in service["ports"]:
@@ -73,28 +96,3 @@ def compose(engine, image, compose_file):
         for node in nodes:
             step(node)
     lockstead("get", "held")
-
-
-def in_namespaces(scenario, release, app):
-    isolated = "unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"
-    archive = release.files / f"lockstead-{release.version}-image-{release.arch}.tar"
-    compose_file = release.files / f"lockstead-{release.version}-compose.yaml"
-    run(*isolated, sys.executable, __file__, scenario, app, archive, compose_file, release.arch)
-
-
-SCENARIOS = {"image": image_alone, "compose": compose}
-CHECKS = {scenario: partial(in_namespaces, scenario) for scenario in SCENARIOS}
-
-
-def main(scenario, folder, archive, compose_file, arch):
-    try:
-        image = Image(archive, Path(folder, "image"))
-        check(image.arch == arch, f"an image for {arch}", image.arch)
-        check("Healthcheck" in image.config, "the image has a health check")
-        SCENARIOS[scenario](Engine(Path(folder)), image, compose_file)
-    except Unexpected as error:
-        sys.exit(str(error))
-
-
-if __name__ == "__main__":
-    main(*sys.argv[1:])

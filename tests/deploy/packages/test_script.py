@@ -6,21 +6,23 @@ import shutil
 import signal
 import subprocess
 
+from tests.deploy.packages.support import RELEASE_MARKS, attempt, check, commit_all, push_branches, run
 from tests.support.expect import eventually
-from tests.deploy.packages.support import attempt, check, commit_all, run, section, shell
+
+pytestmark = RELEASE_MARKS
 
 
 def contents(folder):
     return {file.name: file.is_file() and file.read_bytes() for file in folder.iterdir()}
 
 
-def checksums(release, app):
+def test_each_file_has_a_checksum(release):
     listed = re.findall(r"^(.*): OK$", run("sha256sum", "--check", "SHA256SUMS", cwd=release.files), re.MULTILINE)
     check({*listed, "SHA256SUMS"} == set(os.listdir(release.files)), "each file has a checksum", listed)
 
 
-def same_again(release, app):
-    """The same program gives the same packages, also in a folder with an awkward name. An image has a random ID."""
+def test_the_same_program_gives_the_same_packages(release, app):
+    """Also in a folder with an awkward name. An image has a random ID."""
     out, made = app / "a b:c", []
     command = release.copy / "deploy/release", "--out", out, "--program", release.program
     for _ in range(2):
@@ -29,7 +31,7 @@ def same_again(release, app):
     check(made[0] == made[1], "the same checksums", made)
 
 
-def bad_input(release, app):
+def test_bad_input_is_refused_and_leaves_no_file(release, app):
     other = "arm64" if release.arch == "amd64" else "amd64"
     few_tools = app / "bin"
     few_tools.mkdir()
@@ -53,7 +55,7 @@ def bad_input(release, app):
         check(not any(app.glob("out/*")), f"{arguments} leaves no file")
 
 
-def interrupted(release, app):
+def test_an_interrupted_run_leaves_the_folder_as_it_was(release, app):
     """With an npm that hangs, after another part is complete."""
     out, hangs = app / "out", app / "hangs"
     command = release.copy / "deploy/release", "--out", out
@@ -80,12 +82,7 @@ def interrupted(release, app):
     check(run("sha256sum", "--check", "SHA256SUMS", cwd=out).count("OK") == 2, "checksums of both runs")
 
 
-def push_branches(copy, **variables):
-    lines = re.search("```sh\n(.*?)```", section("docs/install.md", "Branches for npm and Composer"), re.DOTALL)[1]
-    shell([lines], copy, **variables)
-
-
-def next_release(release, app):
+def test_the_next_release_follows_this_one(release, app):
     """Its branches can be pushed without force. A manifest with another version is refused."""
     copy, repository, out = app / "copy", app / "repository.git", app / "out"
     run("git", "clone", "--quiet", "--shared", release.copy, copy)
@@ -101,12 +98,3 @@ def next_release(release, app):
     check("9.9.9" in run("git", "show", "client-node:package.json", cwd=repository), "the branch has the new commit")
     said = attempt(copy / "deploy/release", "--out", out, "node").stdout
     check(f"package.json is not {release.version}" in said, "the wrong version is refused", said)
-
-
-CHECKS = {
-    "checksums": checksums,
-    "same-again": same_again,
-    "bad-input": bad_input,
-    "interrupted": interrupted,
-    "next-release": next_release,
-}

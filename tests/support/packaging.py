@@ -1,0 +1,45 @@
+"""The tools that deploy/release needs, a call of it for the product under test, and the image that it makes."""
+
+import json
+import subprocess
+import tarfile
+from pathlib import Path
+
+from tests.support.commands import run
+from tests.support.product import under_test
+from tests.support.tools import Conda, Crate, Debian
+
+# Neither Debian nor conda-forge has it. Only its busiest crates are optimised.
+CARGO_ABOUT = Crate(
+    "cargo-about@0.9.3",
+    "--features=cli",
+    *(f"--config=profile.dev.package.{crate}.opt-level=2" for crate in ("regex-automata", "regex-syntax", "spdx")),
+)
+HELM = Conda("kubernetes-helm=4.2.0")
+IMAGE_TOOLS = Debian("buildah", "gcc", "git", "readelf=binutils"), CARGO_ABOUT
+BUILD_SECONDS_MAX = 3_600
+
+
+def make_release(out: Path, *words: str) -> None:
+    """Builds in the tree itself, so that cargo can reuse its last build. A program from `--program` must be static."""
+    tested = under_test()
+    options = ["--program", tested.given_program] if tested.given_program else []
+    run(tested.tree / "deploy/release", "--out", out, *options, *words, cwd=tested.tree, timeout=BUILD_SECONDS_MAX)
+
+
+class Image:
+    """An archive as `docker load` reads it, unpacked."""
+
+    def __init__(self, archive: Path, root: Path) -> None:
+        root.mkdir()
+        with tarfile.open(archive) as files:
+            (manifest,) = json.load(files.extractfile("manifest.json"))
+            description = json.load(files.extractfile(manifest["Config"]))
+            for layer in manifest["Layers"]:
+                unpack = "tar", "--extract", "--numeric-owner", "--directory", root
+                subprocess.run(unpack, input=files.extractfile(layer).read(), check=True)
+        root.chmod(0o755)
+        self.root = root
+        (self.name,) = manifest["RepoTags"]
+        self.arch = description["architecture"]
+        self.config = description["config"]
