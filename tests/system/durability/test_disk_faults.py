@@ -59,7 +59,8 @@ def test_a_node_exits_within_a_second_of_a_failed_sync_and_syncs_no_more(cluster
         node.must_exit(EXIT_DISK_FAULT, within=30)
         strace.wait(PATIENCE)
 
-    failures = times_of("EIO", trace)
+    # sled's own thread calls fsync twice a second, and only logs a failure. The node relies on its own fdatasync.
+    failures = times_of("fdatasync.*EIO" if store == "database" else "EIO", trace)
     assert len(failures) == 1, "the first failed sync must be the last"
     assert times_of("exited with", trace)[-1] - failures[0] <= 1
     take_a_lock(others(cluster, node))
@@ -100,9 +101,9 @@ def faulty_syncs(node: Node, fault: str, trace: Path, *options: str) -> Iterator
             strace.communicate(timeout=PATIENCE)
 
 
-def times_of(text: str, trace: Path) -> list[float]:
-    """The times of the lines with this text, in seconds."""
-    return [float(found) for found in re.findall(rf"^\d+ +(\S+) .*{text}", trace.read_text(), re.MULTILINE)]
+def times_of(pattern: str, trace: Path) -> list[float]:
+    """The times of the lines with this pattern, in seconds."""
+    return [float(found) for found in re.findall(rf"^\d+ +(\S+) .*{pattern}", trace.read_text(), re.MULTILINE)]
 
 
 def newest_segment(node: Node) -> Path:
