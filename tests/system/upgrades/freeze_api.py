@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Writes Rust that compiles only while the libraries keep a release's public API. Run it once per release.
 
 It builds each struct, matches each enum, calls each function and requires each trait. It reads source text as rustfmt
@@ -164,7 +163,7 @@ def freeze(source, module):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser = argparse.ArgumentParser(prog=f"python3 -m {__spec__.name}", description=__doc__.splitlines()[0])
     parser.add_argument("source", type=Path, help="the release's source tree")
     parser.add_argument("folder", type=Path, help="tests/releases/<commit>")
     args = parser.parse_args()

@@ -7,7 +7,7 @@ import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.system.upgrades.nodes import PATIENCE, eventually, require
+from tests.support.expect import PATIENCE, eventually, require
 from tests.system.upgrades.stored import TTL_MS, Stored
 
 # All compete for one lock, because the job holds the other lock of the pool. The second waits in polls.
@@ -45,7 +45,7 @@ class Load:
                 contender.result()
 
     def call(self, verb, **body):
-        return eventually(verb, lambda: random.choice(self.nodes).ask(f"/v1/locks/{verb}", body), PATIENCE)
+        return eventually(verb, lambda: random.choice(self.nodes).try_ask(f"/v1/locks/{verb}", body), PATIENCE)
 
     def contend(self, wanted: dict[str, object]) -> None:
         request_id = secrets.token_hex(16)

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""Records what a release stores and answers, for tests/cli/releases. Run it once per release."""
+"""Records what a release stores and answers, for tests/rust/cli/releases. Run it once per release."""
 
 import argparse
 import json
@@ -12,7 +11,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from tests.system.upgrades.nodes import LOCK, PATIENCE, UNLOCK, Certificates, Node, eventually, require
+from tests.support.cluster import Certificates, Node
+from tests.support.expect import PATIENCE, eventually, require
+from tests.support.redisson_clients import LOCK, UNLOCK
+from tests.system.upgrades.raw_redis import ask_redis
 
 DAY_MS = 86_400_000
 ACQUIRE, RENEW, RELEASE = (f"/v1/locks/{call}" for call in ("acquire", "renew", "release"))
@@ -38,12 +40,16 @@ def options(binary, command=()):
             yield from options(binary, (*command, name))
 
 
-def plan(home, certificates, is_first):
+def plan(binary, home, certificates, is_first):
     """Four nodes. The first gets its timing by options, the second by variables, the third from a file."""
     # Below the ports that tests use.
-    nodes = [Node(number, home, certificates, (17_400 + number, 17_500 + number)) for number in (1, 2, 3, 4)]
+    nodes = [Node(number, binary, home, certificates, (17_400 + number, 17_500 + number)) for number in (1, 2, 3, 4)]
     for node in nodes:
-        listed = [other.api for other in nodes[:3] if other is not node or not is_first]
+        # The tests unpack the files elsewhere, and expect these names.
+        node.cwd = home
+        node.data_dir = Path(f"d{node.id}")
+        node.options = [f"--node-id={node.id}"]
+        listed = [other.address for other in nodes[:3] if other is not node or not is_first]
         node.options += [f"--join={','.join(listed)}"] + ["--bootstrap"] * (node.id == 1 or not is_first)
     timing = (
         {"heartbeat_ms": 200, "election_min_ms": 500, "election_max_ms": 750} if is_first else {"election_ms": 1500}
@@ -55,9 +61,9 @@ def plan(home, certificates, is_first):
     return nodes
 
 
-def start(nodes, binary):
+def start(nodes):
     for node in nodes:
-        node.start(binary)
+        node.start()
     for node in nodes:
         node.ok("/readyz")
 
@@ -141,7 +147,7 @@ def store_state_lock(node):
 
 def store_redis_lock(node, key):
     """Returns the commands that show it."""
-    require(node.redis(key, "SET", "redis/lock", "a value", "NX", "PX", str(DAY_MS)) == "+OK\r\n", "SET failed")
+    require(ask_redis(node, key, "SET", "redis/lock", "a value", "NX", "PX", str(DAY_MS)) == "+OK\r\n", "SET failed")
     return [("GET", "redis/lock"), ("SET", "redis/lock", "another", "NX", "PX", "1000"), ("DEL", "redis/lock")]
 
 
@@ -209,7 +215,7 @@ def store_redisson_hold(node: Node, key: str, prefix: str) -> Commands:
         return "EVAL", UNLOCK, "3", *keys, "0", ttl, holder, "PUBLISH", ttl
 
     lock, count = ("EVAL", LOCK, "1", name, ttl, field), ("HGET", name, field)
-    replies = [node.redis(key, *command) for command in (lock, lock, lock, unlock(1))]
+    replies = [ask_redis(node, key, *command) for command in (lock, lock, lock, unlock(1))]
     require(replies == ["$-1\r\n"] * 3 + [":0\r\n"], f"Redisson's scripts got {replies}")
     without_effect = [unlock(1), unlock(2, "another:1")]
     fence = "LOCKSTEAD.FENCE", name, field
@@ -221,7 +227,7 @@ def store_level_3(node: Node, key: str, prefix: str) -> tuple[Requests, Commands
     store_failures(node, prefix)
     changes = store_job_settings(node, prefix) + store_pool(node, prefix)
     ended = [("SET", f"{prefix}deleted", "a value", "NX", "PX", str(DAY_MS)), ("DEL", f"{prefix}deleted")]
-    require([node.redis(key, *command) for command in ended] == ["+OK\r\n", ":1\r\n"], "SET or DEL failed")
+    require([ask_redis(node, key, *command) for command in ended] == ["+OK\r\n", ":1\r\n"], "SET or DEL failed")
     reads: Requests = [(f"/v1/{what}?prefix={prefix}", None) for what in ("jobs", "locks/history")]
     return reads + changes, store_redisson_hold(node, key, prefix)
 
@@ -314,7 +320,7 @@ def store_small_renewals(node: Node, prefix: str) -> Requests:
     alone, batched = ({"name": grant["name"], "token": grant["token"], "ttl_ms": DAY_MS} for grant in grants)
     node.ok(RENEW, alone)
     node.ok("/v1/locks/batch", {"operations": [{"renew": batched}]})
-    journal = b"".join(path.read_bytes() for path in node.folder.glob(f"d{node.id}/node/log/journal/*.seg"))
+    journal = b"".join(path.read_bytes() for path in node.cwd.glob(f"d{node.id}/node/log/journal/*.seg"))
     for grant in grants:
         # The start of a `Record::Renew` in bincode: its variant, the fencing token and the TTL.
         small = b"\x0c\xfd" + grant["fence"].to_bytes(8, "little") + b"\xfc" + DAY_MS.to_bytes(4, "little")
@@ -363,12 +369,12 @@ def record(binary, out, home):
     (out / "options.txt").write_text("".join(f"{line}\n" for line in lines))
     # The first release has no TLS, keys, cooldowns or `exec`.
     is_first = "cert --help" not in lines
-    *nodes, removed = plan(home, None if is_first else Certificates(binary, home / "certs"), is_first)
+    *nodes, removed = plan(binary, home, None if is_first else Certificates(binary, home / "certs"), is_first)
     first, has_level_2, has_level_3 = nodes[0], "job --help" in lines, "job pause --help" in lines
     has_level_4 = "pause --help" in lines
     first.options += ["--redis-listen=127.0.0.1:0"] * has_level_2
-    start(nodes, binary)
-    start([removed], binary)
+    start(nodes)
+    start([removed])
     first.output(binary, "member", "remove", "4")
     removed.must_exit(12)
     key = None if is_first else first.output(binary, "key", "new", "operator", "--allow", "admin:*").strip()
@@ -387,8 +393,8 @@ def record(binary, out, home):
     if has_level_3:
         # A node saves its history when it stops. What comes afterwards is only in the log.
         for node in nodes:
-            node.stop()
-        start(nodes, binary)
+            node.shut_down()
+        start(nodes)
         for more_requests, more_commands in in_snapshot, store_level_3(first, key, "log/"):
             requests += more_requests
             commands += more_commands
@@ -400,7 +406,7 @@ def record(binary, out, home):
         (home / "locks").mkdir()
         subprocess.check_call([binary, "exec", "jobs/né", f"--endpoints=file://{home}/locks", "--", "true"])
     requests += of_level_2
-    requests += [("/v1/admin/members", {"id": 4, "peer": removed.peer, "api": removed.api})]
+    requests += [("/v1/admin/members", {"id": 4, "peer": removed.peer_address, "api": removed.address})]
     requests += [("/v1/admin/members/2/promote", {}), ("/v1/admin/snapshot", {}), ("/v1/admin/cluster", None)]
     requests += [("/readyz", None), ("/livez", None)]
     backup = json.loads(first.output(binary, "backup", "save", home / "backup", "--json"))
@@ -413,17 +419,20 @@ def record(binary, out, home):
             if path.suffix != ".log" and path.name != "d4":
                 archive.add(path, path.name)
     facts |= {"backup": backup, "killed_pid": first.process.pid}
-    facts["nodes"] = [{name: vars(it)[name] for name in ("id", "api", "peer", "options", "variables")} for it in nodes]
+    facts["nodes"] = [
+        {"id": it.id, "api": it.address, "peer": it.peer_address, "options": it.options, "variables": it.variables}
+        for it in nodes
+    ]
 
     # The release itself shows what a restart from these files has to answer.
-    start(nodes, binary)
+    start(nodes)
     first.lead()
     facts["calls"] = [
         dict(zip(("path", "body", "method"), request, strict=False))
         | dict(zip(("status", "answer"), lasting_response(first, request), strict=True))
         for request in requests
     ]
-    facts["redis"] = [{"command": command, "reply": first.redis(key, *command)} for command in commands]
+    facts["redis"] = [{"command": command, "reply": ask_redis(first, key, *command)} for command in commands]
     if has_level_4:
         facts["waits"] = waits_in_history(first)
     (out / "cluster.json").write_text(json.dumps(facts, indent=1) + "\n")
@@ -434,7 +443,7 @@ def record(binary, out, home):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
+    parser = argparse.ArgumentParser(prog=f"python3 -m {__spec__.name}", description=__doc__)
     parser.add_argument("binary", type=Path, help="the release's binary")
     parser.add_argument("folder", type=Path, help="tests/releases/<commit>")
     args = parser.parse_args()

@@ -4,7 +4,10 @@ import secrets
 from functools import partial
 from typing import Any
 
-from tests.system.upgrades.nodes import LOCK, PATIENCE, Node, eventually, require
+from tests.support.cluster import Node
+from tests.support.expect import PATIENCE, eventually, require
+from tests.support.redisson_clients import LOCK
+from tests.system.upgrades.raw_redis import ask_redis
 
 # Longer than any run, so a lock that is gone was lost and has not expired.
 TTL_MS = 3_600_000
@@ -43,7 +46,7 @@ class Stored:
         self.jobs[failed] = "failed", number, None, None if is_resumed else "moving"
         self.failures[run["fence"]] = number
 
-        reply = node.redis(self.key, "EVAL", LOCK, "1", REDISSON_LOCK, str(TTL_MS), REDISSON_HOLDER)
+        reply = ask_redis(node, self.key, "EVAL", LOCK, "1", REDISSON_LOCK, str(TTL_MS), REDISSON_HOLDER)
         require(reply == "$-1\r\n", f"node {node.id} refused Redisson's holder: {reply!r}")
         self.add_deployment(node)
 
@@ -77,7 +80,7 @@ class Stored:
             overdue_at = node.ok(f"/v1/jobs/get?name={MISSED_JOB}")["overdue_at"]
             require(overdue_at == self.overdue_at, f"node {node.id} has excused a missed period until {overdue_at}")
             self.check_notes(node)
-            count = node.redis(self.key, "HGET", REDISSON_LOCK, REDISSON_HOLDER)
+            count = ask_redis(node, self.key, "HGET", REDISSON_LOCK, REDISSON_HOLDER)
             require(count.endswith(f"\n{self.rounds}\r\n"), f"Redisson's count is {count!r}, not {self.rounds}")
             # A node that caught up by a snapshot fetches the history afterwards.
             eventually(f"node {node.id} has the history of every run", partial(self.has_history, node), PATIENCE)

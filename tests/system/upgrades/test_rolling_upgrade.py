@@ -1,20 +1,20 @@
-#!/usr/bin/env python3
 """Takes three nodes under load from the last release to this version, back, and forth again, and then finishes.
 
 If this version has a higher level, finishing must shut the old version out. Otherwise it must change nothing.
+With --last-release both versions are the same, so a failure shows a fault that needs no upgrade.
 """
 
-import argparse
 import json
 import secrets
-import sys
-import tempfile
-import time
 from itertools import product
-from pathlib import Path
 
+import pytest
+
+from tests.support.cluster import Cluster, Node
+from tests.support.expect import PATIENCE, eventually, require
+from tests.support.ports import LOOPBACK
+from tests.support.product import LAST_RELEASE
 from tests.system.upgrades.load import Load
-from tests.system.upgrades.nodes import LOOPBACK, PATIENCE, Certificates, Node, eventually, free_port, require
 from tests.system.upgrades.stored import TTL_MS
 
 # Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
@@ -29,21 +29,23 @@ TERMS = [
 ]
 
 
+@pytest.mark.needs(LAST_RELEASE)
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_a_cluster_under_load_loses_nothing_in_an_upgrade_and_a_rollback(scheme, program, tmp_path):
+    old = LAST_RELEASE.program
+    options = [*OPTIONS, f"--redis-listen={LOOPBACK}:0"]
+    with Cluster(3, old, tmp_path / "cluster", speaks_tls=scheme == "https", options=options) as cluster:
+        print(Upgrade(old, program, cluster.nodes, tmp_path).run())
+
+
 class Upgrade:
-    def __init__(self, old, new, folder, certificates):
+    def __init__(self, old, new, nodes, folder):
         self.old, self.new = old, new
-        nodes = [Node(number, folder, certificates, (free_port(), free_port())) for number in (1, 2, 3, 4)]
-        *self.nodes, self.newcomer = nodes
-        for node in nodes:
-            node.options += [*OPTIONS, "--bootstrap", "--join", ",".join(founder.api for founder in self.nodes)]
-            node.options.append(f"--redis-listen={LOOPBACK}:0")
+        self.nodes = nodes
+        self.folder = folder
 
     def run(self):
         first, second, third = self.nodes
-        for node in self.nodes:
-            node.start(self.old)
-        for node in self.nodes:
-            node.ok("/readyz")
         with Load(self.nodes, self.old) as load:
             load.check()
             fences = self.take_on_terms()
@@ -68,7 +70,7 @@ class Upgrade:
                 self.restart(load, [third], self.new)
             self.old_command_line_shows(fences)
             first.output(self.old, "status")
-            backup = json.loads(first.output(self.old, "backup", "save", first.folder / "backup", "--json"))
+            backup = json.loads(first.output(self.old, "backup", "save", self.folder / "backup", "--json"))
             # One job is in `TERMS`, one has missed a period, and two have failed under `exec`.
             require(backup["jobs"] == len(load.stored.jobs) + 4, f"the backup lacks a job's record: {backup}")
             notes = len(load.stored.pauses), len(load.stored.sequences)
@@ -81,10 +83,11 @@ class Upgrade:
 
     def restart(self, load, nodes, binary):
         for node in nodes:
-            node.stop()
+            node.shut_down()
             if node.id == 1:
                 self.purge_logs(load)
-            node.start(binary)
+            node.binary = binary
+            node.start()
             node.ok("/readyz")
             self.each_leads(load)
 
@@ -148,37 +151,19 @@ class Upgrade:
 
     def old_binary_is_refused(self):
         member = self.nodes[2]
-        member.stop()
-        member.start(self.old)
+        member.shut_down()
+        member.binary = self.old
+        member.start()
         member.must_exit(2)
         require("newer version" in member.log.read_text().splitlines()[-1], "the old binary gave another reason")
-        member.start(self.new)
+        member.binary = self.new
+        member.start()
         member.ok("/readyz")
-        self.newcomer.start(self.old)
-        self.newcomer.must_exit(13)
+        newcomer = Node(4, self.old, self.folder, member.certificates)
+        newcomer.options += [*OPTIONS, "--join", ",".join(node.address for node in self.nodes)]
+        newcomer.start()
+        try:
+            newcomer.must_exit(13)
+        finally:
+            newcomer.kill()
         require(len(member.ok("/v1/admin/cluster")["members"]) == len(self.nodes), "the old binary became a member")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("old", type=Path, help="the binary of the last release")
-    parser.add_argument("new", type=Path, help="the binary of this version")
-    args = parser.parse_args()
-    old, new = args.old.resolve(), args.new.resolve()
-    for scheme in ("http", "https"):
-        with tempfile.TemporaryDirectory() as name:
-            folder, begun = Path(name), time.monotonic()
-            upgrade = Upgrade(old, new, folder, Certificates(old, folder / "certs") if scheme == "https" else None)
-            try:
-                print(f"upgrade over {scheme}: {upgrade.run()}, {time.monotonic() - begun:.0f} s", flush=True)
-            except Exception:
-                for log in sorted(folder.glob("*.log")):
-                    print(f"--- {log.name}", *log.read_text().splitlines()[-20:], sep="\n", file=sys.stderr)
-                raise
-            finally:
-                for node in (*upgrade.nodes, upgrade.newcomer):
-                    node.kill()
-
-
-if __name__ == "__main__":
-    main()

@@ -1,26 +1,43 @@
-#!/usr/bin/env python3
 """Checks that the last release and this version exclude each other on a file lock, and share its queue and last holder."""
 
-import argparse
 import json
 import subprocess
-import tempfile
 from itertools import product
-from pathlib import Path
 
-from tests.system.upgrades.nodes import PATIENCE, eventually, require
+import pytest
+
+from tests.support.expect import PATIENCE, eventually, require
+from tests.support.product import LAST_RELEASE
+
+pytestmark = pytest.mark.needs(LAST_RELEASE)
 
 # Only one job at a time can create the directory.
 JOB = 'mkdir inside || exit; echo "$0 $LOCKSTEAD_FENCE" >>log; sleep 0.02; rmdir inside'
 
 
-def check_exclusion(old, new, folder):
+@pytest.fixture
+def old():
+    """A binary, to which a test may add options of exec."""
+    return [LAST_RELEASE.program]
+
+
+@pytest.fixture
+def new(program):
+    return [program]
+
+
+@pytest.fixture
+def folder(tmp_path):
+    return tmp_path
+
+
+def test_the_two_versions_exclude_each_other(old, new, folder):
     for holder, other in [(old, new), (new, old), (old, [*new, "--file"]), ([*new, "--file"], old)]:
         ran = start(folder, holder, "env", "-u", "LOCKSTEAD_EXEC", *exec_words(other), "true")
         require(ran.wait(PATIENCE) == 75, f"{other} was not refused under {holder}")
 
 
-def check_order(old, new, folder):
+def test_waiters_of_both_versions_share_one_queue(old, new, folder):
     holder = start(folder, old, "sh", "-c", "echo; read line", stdin=subprocess.PIPE, stdout=subprocess.PIPE)
     holder.stdout.readline()
     jobs = []
@@ -34,7 +51,7 @@ def check_order(old, new, folder):
     require(list(fences) == sorted(set(fences), key=int), f"the fences did not rise: {fences}")
 
 
-def check_last_holder(old, new, folder):
+def test_each_version_shows_the_other_as_the_last_holder(old, new, folder):
     last_fence = 0
     for hold, (holder, reader) in product((hold_and_release, hold_to_the_end), ((old, new), (new, old))):
         hold(folder, holder)
@@ -73,18 +90,3 @@ def environment(folder):
 
 def start(folder, program, *command, **streams):
     return subprocess.Popen([*exec_words(program), *command], cwd=folder, env=environment(folder), **streams)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    for name in "old", "new":
-        parser.add_argument(name, type=lambda path: Path(path).resolve())
-    args = parser.parse_args()
-    for check in check_exclusion, check_order, check_last_holder:
-        with tempfile.TemporaryDirectory(prefix="lockstead-files-") as folder:
-            check([args.old], [args.new], Path(folder))
-    print("file locks: the two versions exclude each other")
-
-
-if __name__ == "__main__":
-    main()
