@@ -173,5 +173,5 @@ def format_row(row):
 def parse_row(text):
     given = dict(word.split("=", 1) for word in text.split())
     if not all(value in FACTORS.get(factor, ()) for factor, value in given.items()):
-        raise ValueError(text)
+        raise ValueError(f"this row has an unknown factor or value: {text}")
     return PLAIN | given

@@ -1,6 +1,14 @@
 """The course that a row should take according to docs/exec.md. The test steers by it, and the rules refer to it."""
 
-from tests.system.combinations.factors import FAILURES, INTERRUPTIONS, REFUSED, SCHEDULE_OPTIONS, STREAMS, UNSTARTABLE, meets
+from tests.system.combinations.factors import (
+    FAILURES,
+    INTERRUPTIONS,
+    REFUSED,
+    SCHEDULE_OPTIONS,
+    STREAMS,
+    UNSTARTABLE,
+    meets,
+)
 
 
 def is_refused(row):

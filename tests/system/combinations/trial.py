@@ -4,8 +4,8 @@ import socket
 from contextlib import suppress
 from dataclasses import dataclass
 
-from tests.system.combinations import plan
 from tests.support.expect import Unexpected, eventually, readable
+from tests.system.combinations import plan
 from tests.system.combinations.factors import INTERRUPTIONS, STOPPED
 from tests.system.combinations.launch import DAEMON
 from tests.system.combinations.puppet import PATIENCE_S, Gone, Puppet

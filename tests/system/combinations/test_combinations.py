@@ -1,14 +1,15 @@
 """Runs `lockstead exec` with every pair of its options and circumstances, and judges each row by a few rules.
 
 factors.py lists what is combined, covering.py draws the rows, trial.py runs one, and rules.py judges it.
+The rows are no tests of their own, because they run side by side, and to draw them takes too long for a collection.
+
+LOCKSTEAD_TEST_SEED=N draws other rows. LOCKSTEAD_TEST_ROW='retries=2 stdin=file ending=fails' runs only that row.
 """
 
-import argparse
 import os
 import re
 import shlex
 import subprocess
-import sys
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack
@@ -16,7 +17,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from textwrap import indent
 
+import pytest
+
 from tests.support.cluster import Cluster
+from tests.support.product import ROOT
 from tests.system.combinations.covering import refused_rows, running_rows
 from tests.system.combinations.factors import FACTORS, NEWER_OPTIONS, OPTIONS, STOPPED, format_row, parse_row
 from tests.system.combinations.launch import Launch
@@ -25,6 +29,7 @@ from tests.system.combinations.plan import runs_due
 from tests.system.combinations.rules import broken_rules
 from tests.system.combinations.trial import Trial
 
+SUITE = Path(__file__).resolve().parent.relative_to(ROOT)
 # A row spends most of its time waiting for the timers of exec.
 ROWS_AT_ONCE = 32
 # On a busy machine, --max-time can stop a command before it gets to hang. The row is then run with the next limit.
@@ -36,6 +41,7 @@ class Site:
 
     def __init__(self, binary, stack):
         self.binary, self.clusters = binary, {}
+        # A folder of pytest's can be too long for the path of a Unix socket.
         self.folder = Path(stack.enter_context(TemporaryDirectory(prefix="lockstead-combinations-"))).resolve()
         for kind in "cluster", "tls":
             self.clusters[kind] = Cluster(1, binary, self.folder / kind, speaks_tls=kind == "tls")
@@ -50,20 +56,22 @@ class Site:
         return ClusterLocks(self.clusters[row["endpoints"]], names, row["obstacle"])
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("binary", type=lambda path: Path(path).resolve())
-    parser.add_argument("--seed", type=int, default=1, help="draw other rows")
-    parser.add_argument("--row", type=parse_row, help="run only this row, as in 'retries=2 stdin=file ending=fails'")
-    args = parser.parse_args()
-    for name in [name for name in os.environ if name.startswith("LOCKSTEAD_") or name.lower().endswith("_proxy")]:
-        del os.environ[name]
+def test_every_option_of_exec_is_a_factor(program):
+    factors_of(program)
 
-    factors = factors_of(args.binary)
-    rows = [args.row] if args.row else draw(factors, args.seed)
+
+@pytest.mark.full
+def test_exec_keeps_its_rules_with_every_pair_of_factors(program, monkeypatch):
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
+
+    factors = factors_of(program)
+    seed = int(os.environ.get("LOCKSTEAD_TEST_SEED") or 1)
+    only_row = os.environ.get("LOCKSTEAD_TEST_ROW")
+    rows = draw(factors, seed) if only_row is None else [parse_row(only_row)]
     failures = []
     with ExitStack() as stack:
-        site, pool = Site(args.binary, stack), ThreadPoolExecutor(ROWS_AT_ONCE)
+        site, pool = Site(program, stack), ThreadPoolExecutor(ROWS_AT_ONCE)
         stack.callback(pool.shutdown, cancel_futures=True)
         for done in as_completed(pool.submit(check, site, number, row) for number, row in enumerate(rows)):
             rules, text = done.result()
@@ -72,19 +80,19 @@ def main():
                 print(text, flush=True)
     for rule, count in Counter(rule for rules in failures for rule in rules).most_common():
         print(f"{count} rows broke the rule: {rule}")
-    print(f"combinations: {len(rows) - len(failures)} of {len(rows)} rows passed")
-    return 1 if failures else 0
+    if failures:
+        pytest.fail(f"{len(failures)} of {len(rows)} rows failed", pytrace=False)
 
 
 def factors_of(binary):
-    """The factors for this program. Exits unless the test knows exactly the options in its help."""
+    """The factors for this program. Fails unless the test knows exactly the options in its help."""
     text = subprocess.check_output([binary, "exec", "--help"], text=True)
     offered = set(re.findall(r"^ {2,6}(?:-\w, )?--([\w-]+)", text, re.MULTILINE)) - {"help"}
     if unknown := offered - OPTIONS.keys():
-        sys.exit(f"exec has new options: add {sorted(unknown)} to tests/combinations/factors.py")
+        pytest.fail(f"exec has new options: add {sorted(unknown)} to {SUITE}/factors.py")
     missing = OPTIONS.keys() - offered
     if missing - NEWER_OPTIONS:
-        sys.exit(f"exec lacks options: remove {sorted(missing - NEWER_OPTIONS)} from tests/combinations/factors.py")
+        pytest.fail(f"exec lacks options: remove {sorted(missing - NEWER_OPTIONS)} from {SUITE}/factors.py")
     if missing:
         print(f"combinations: not tested, because this program lacks them: {sorted(missing)}")
     return FACTORS | dict.fromkeys(missing | ({"obstacle"} if "sequence" in missing else set()), (None,))
@@ -121,9 +129,5 @@ def report(site, trial, broken):
     row = format_row(trial.row)
     lines = [f"rule: {rule}: {wrong}" for rule, wrong in broken]
     lines += [f"command: {shlex.join(trial.exec.words)}", "stderr:", indent(trial.exec.stderr().rstrip(), "  ")]
-    lines += [f"replay: LOCKSTEAD={shlex.quote(str(site.binary))} .ci/combinations --row {shlex.quote(row)}"]
+    lines += [f"replay: LOCKSTEAD_TEST_ROW={shlex.quote(row)} pytest {SUITE} --program {shlex.quote(str(site.binary))}"]
     return f"FAILED: {row}\n" + indent("\n".join(lines), "  ") + "\n"
-
-
-if __name__ == "__main__":
-    sys.exit(main())
