@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { launchBrowser, newContext } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
@@ -32,6 +33,10 @@ before(async () => {
   });
   // This tab keeps the window open between the tests. A new window takes a second.
   await Promise.all([context.newPage(), fill()]);
+  for (let tries = 1; !(await hasTrouble()); tries += 1) {
+    assert.ok(tries < 120, "the node reports no deadlock, or no overdue job");
+    await sleep(500);
+  }
 });
 after(() => Promise.all([browser?.close(), cluster?.stop()]));
 
@@ -77,6 +82,14 @@ async function fill() {
   await cluster.acquire("warehouse/Order", by("web-4"));
   cluster.wait("warehouse/Stock", by("web-4"));
   for (const id of range(20)) cluster.wait("warehouse/Order", by(`shop-${id}`));
+}
+
+/** A deadlock and an overdue job take some seconds to count. A test that runs alone needs them from its start. */
+async function hasTrouble() {
+  const { locks } = await cluster.call("/v1/locks/waiting");
+  const steps = locks.flatMap(({ chain }) => chain ?? []);
+  if (!steps.some((step) => step.possible_deadlock)) return false;
+  return (await cluster.call("/v1/jobs/get?name=zones/sync")).overdue;
 }
 
 async function assertOnFirstScreen(locator) {
