@@ -26,15 +26,8 @@ fn clean(seeds: impl IntoIterator<Item = u64>) -> Tally {
 }
 
 #[test]
-fn the_first_seeds_are_clean_and_reach_every_rare_path() {
-    let mut tally = clean(1..=6);
-    for seed in 7..=100 {
-        if tally.unreached().is_empty() {
-            return;
-        }
-        tally.add(&clean([seed]));
-    }
-    panic!("no seed has reached {:?}", tally.unreached());
+fn the_first_seeds_are_clean() {
+    clean(1..=6);
 }
 
 #[test]
@@ -93,28 +86,61 @@ macro_rules! finds {
     )*};
 }
 
+// The first few seeds find these bugs.
 finds! {
     a_follower_that_ends_holds_is_found: "follower-expires" breaks Agreement,
-    a_lease_clock_that_restarts_is_found: "lease-restarts" breaks Progress,
     a_refusal_without_a_quorum_is_found: "stale-denial" breaks Linearizable,
-    #[ignore = "needs a minute"]
-    a_batch_that_is_given_up_is_found: "batch-given-up" breaks NoGhostHolds,
-    a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" breaks NoGhostHolds,
     a_forgotten_request_id_is_found: "request-id-forgotten" breaks Agreement,
-    an_acknowledgement_before_the_sync_is_found: "ack-before-sync" breaks Durable,
-    a_leader_that_decides_too_early_is_found: "leads-too-early" breaks NoEarlyEnd,
-    a_withdrawn_request_that_takes_effect_is_found: "withdrawn-proposed" breaks NoGhostHolds,
     a_break_that_frees_at_once_is_found: "break-frees" breaks NoEarlyEnd,
     a_grant_to_a_revoked_key_is_found: "keys-on-arrival" breaks Terms,
     a_forgotten_revocation_is_found: "revocation-forgotten" breaks Agreement,
     a_permit_too_many_is_found: "permit-too-many" breaks Terms,
-    half_of_a_set_is_found: "half-of-set" breaks Terms,
-    a_second_success_is_found: "double-success" breaks OneSuccess,
-    #[ignore = "needs a minute"]
-    a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" breaks Progress,
-    an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" breaks Prompt,
-    a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" breaks Agreement,
-    a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" breaks Terms,
-    a_cancel_that_ends_the_kept_hold_is_found: "cancel-ends-kept" breaks NoEarlyEnd,
     a_renewal_that_moves_the_snapshot_index_is_found: "renewal-moves-snapshot" breaks Agreement,
+}
+
+/// The searches that take many seeds. `.ci/full` runs them.
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs many seeds"]
+    fn the_first_seeds_are_clean_and_reach_every_rare_path() {
+        let mut tally = clean(1..=6);
+        for seed in 7..=100 {
+            if tally.unreached().is_empty() {
+                return;
+            }
+            tally.add(&clean([seed]));
+        }
+        panic!("no seed has reached {:?}", tally.unreached());
+    }
+
+    finds! {
+        #[ignore = "needs many seeds"]
+        a_lease_clock_that_restarts_is_found: "lease-restarts" breaks Progress,
+        #[ignore = "needs many seeds"]
+        a_batch_that_is_given_up_is_found: "batch-given-up" breaks NoGhostHolds,
+        #[ignore = "needs many seeds"]
+        a_grant_to_a_dead_waiter_is_found: "dead-waiter-granted" breaks NoGhostHolds,
+        #[ignore = "needs many seeds"]
+        an_acknowledgement_before_the_sync_is_found: "ack-before-sync" breaks Durable,
+        #[ignore = "needs many seeds"]
+        a_leader_that_decides_too_early_is_found: "leads-too-early" breaks NoEarlyEnd,
+        #[ignore = "needs many seeds"]
+        a_withdrawn_request_that_takes_effect_is_found: "withdrawn-proposed" breaks NoGhostHolds,
+        #[ignore = "needs many seeds"]
+        half_of_a_set_is_found: "half-of-set" breaks Terms,
+        #[ignore = "needs many seeds"]
+        a_second_success_is_found: "double-success" breaks OneSuccess,
+        #[ignore = "needs many seeds"]
+        a_leader_that_keeps_one_follower_is_found: "quorum-loss-ignored" breaks Progress,
+        #[ignore = "needs many seeds"]
+        an_entry_that_commits_without_the_one_before_is_found: "decides-before-append" breaks Prompt,
+        #[ignore = "needs many seeds"]
+        a_round_that_misses_the_entries_in_flight_is_found: "flights-unseen" breaks Agreement,
+        #[ignore = "needs many seeds"]
+        a_retry_that_takes_a_second_lock_of_a_pool_is_found: "retry-takes-second" breaks Terms,
+        #[ignore = "needs many seeds"]
+        a_cancel_that_ends_the_kept_hold_is_found: "cancel-ends-kept" breaks NoEarlyEnd,
+    }
 }

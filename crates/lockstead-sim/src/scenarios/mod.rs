@@ -24,6 +24,7 @@ mod vitals;
 use std::cell::Cell;
 use std::rc::Rc;
 
+use futures::future::LocalBoxFuture;
 use lockstead_core::Outcome;
 use lockstead_raft::Replica;
 use lockstead_raft::sim::StallPoint;
@@ -43,12 +44,27 @@ const LONG_TTL_MS: u64 = 600_000;
 const FAST: u64 = 1_000_000 + DRIFT_PPM_MAX;
 const SLOW: u64 = 1_000_000 - DRIFT_PPM_MAX;
 
+/// A scenario in a box, so that the code around it is compiled only once.
+type Scenario = Box<dyn FnOnce(Stage) -> LocalBoxFuture<'static, ()>>;
+
 /// Plays a scenario. Its seed only picks the small differences in time, and `LOCKSTEAD_TEST_SEED` picks another.
 fn play(plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) {
     play_with_bug("", plan, scenario);
 }
 
 fn play_with_bug(bug: &'static str, plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) {
+    found_and_play(bug, plan, boxed(scenario));
+}
+
+fn play_on_empty_machines(bug: &'static str, plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) {
+    play_boxed(bug, plan, boxed(scenario));
+}
+
+fn boxed(scenario: impl AsyncFnOnce(Stage) + 'static) -> Scenario {
+    Box::new(|stage| Box::pin(scenario(stage)))
+}
+
+fn found_and_play(bug: &'static str, plan: Plan, scenario: Scenario) {
     play_on_empty_machines(bug, plan, async |stage| {
         operator::found(&stage.world).await;
         stage.until_all_ready(10_000).await;
@@ -56,7 +72,7 @@ fn play_with_bug(bug: &'static str, plan: Plan, scenario: impl AsyncFnOnce(Stage
     });
 }
 
-fn play_on_empty_machines(bug: &'static str, plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) {
+fn play_boxed(bug: &'static str, plan: Plan, scenario: Scenario) {
     let seed = std::env::var("LOCKSTEAD_TEST_SEED").map_or(1, |seed| seed.parse().expect("a seed is a number"));
     let report = crate::play(seed, bug, plan, Dice::new(seed), async |world| {
         let stage = Stage { client: Client::new(world.clone(), Rc::new(Cell::new(false))), world };

@@ -191,13 +191,15 @@ impl World {
         let stalls = self.stalls(&self.machine(number));
         let work = stalls.around(work(self.replica(number).ok_or(NoResponse::ConnectionRefused)?));
         let (mut result_in, result) = oneshot::channel();
-        let closed = self.machine(number).process.as_mut().ok_or(NoResponse::ConnectionRefused)?.serve(async move {
+        // The box keeps tokio's code for a task from being compiled again for each caller.
+        let task = Box::pin(async move {
             tokio::select! {
                 biased;
                 () = result_in.closed() => {}
                 result = work => drop(result_in.send(result)),
             }
         });
+        let closed = self.machine(number).process.as_mut().ok_or(NoResponse::ConnectionRefused)?.serve(task);
         let result = tokio::select! {
             biased;
             result = result => result.ok(),

@@ -1,9 +1,10 @@
 //! A node's process: one replica on a tokio runtime of its own, whose clock moves only when the simulator says so.
 
-use std::future::{Future, pending};
+use std::future::pending;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use lockstead_raft::sim::{self, Members, Parts};
 use lockstead_raft::{JoinError, Replica, ReplicaConfig};
 use tokio::runtime::Runtime;
@@ -80,7 +81,7 @@ impl Process {
     }
 
     /// Runs a task for a caller. The receiver resolves when the process has ended.
-    pub(super) fn serve(&mut self, task: impl Future<Output = ()> + Send + 'static) -> oneshot::Receiver<()> {
+    pub(super) fn serve(&mut self, task: BoxFuture<'static, ()>) -> oneshot::Receiver<()> {
         self.runtime.spawn(task);
         let (connection, closed) = oneshot::channel();
         self.connections.retain(|connection| !connection.is_closed());
