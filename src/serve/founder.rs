@@ -307,9 +307,9 @@ mod tests {
         founded.into_iter().filter(|(cluster, founders)| 2 * votes(*cluster) > *founders).count()
     }
 
-    #[test]
-    fn lists_that_differ_and_nodes_that_are_wiped_never_make_two_clusters_that_grant() {
-        let mut state = 0x2545_f491_4f6c_dd1d_u64;
+    /// Plays 5,000 games, and returns how many of them made a cluster.
+    fn play_many(seed: u64) -> usize {
+        let mut state = 0x2545_f491_4f6c_dd1d_u64.wrapping_mul(seed);
         let mut random = |sides: usize| {
             state ^= state << 13;
             state ^= state >> 7;
@@ -317,11 +317,19 @@ mod tests {
             usize::try_from(state >> 33).unwrap() % sides
         };
         let mut made = 0;
-        for game in 0..20_000 {
+        for game in 0..5_000 {
             let clusters = play(&mut random);
-            assert!(clusters <= 1, "game {game}: {clusters} clusters");
+            assert!(clusters <= 1, "seed {seed}, game {game}: {clusters} clusters");
             made += clusters;
         }
+        made
+    }
+
+    #[test]
+    fn lists_that_differ_and_nodes_that_are_wiped_never_make_two_clusters_that_grant() {
+        // This takes far longer than the other unit tests together, so it uses several cores.
+        let threads = [1, 2, 3, 4].map(|seed| std::thread::spawn(move || play_many(seed)));
+        let made: usize = threads.into_iter().map(|thread| thread.join().unwrap()).sum();
         assert!(made > 2_000, "only {made} games made a cluster");
     }
 }
