@@ -15,7 +15,7 @@ mod command_line;
 mod commands;
 mod holders;
 #[cfg(test)]
-#[path = "../tests/harness/mutations.rs"]
+#[path = "../tests/rust/harness/mutations.rs"]
 mod mutations;
 mod options;
 mod output;

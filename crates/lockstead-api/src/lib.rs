@@ -21,7 +21,7 @@ mod keys;
 mod locks;
 mod members;
 #[cfg(test)]
-#[path = "../../../tests/harness/mutations.rs"]
+#[path = "../../../tests/rust/harness/mutations.rs"]
 mod mutations;
 mod newer;
 mod notes;

@@ -28,7 +28,7 @@ pub fn beside_us() -> io::Result<PathBuf> {
 /// # Errors
 /// When there is no `cargo`, or when it fails.
 pub fn for_tests() -> io::Result<PathBuf> {
-    build(&["--quiet", "--workspace", "--test", "policy"])
+    build(&["--quiet", "--workspace", "--test", "rust"])
 }
 
 /// Builds it beside this program, in its profile.

@@ -4,7 +4,7 @@
 //! those that are found at once.
 
 #[expect(dead_code, reason = "shared with tests that count more things")]
-#[path = "../../../tests/harness/scale.rs"]
+#[path = "../../../tests/rust/harness/scale.rs"]
 mod scale;
 
 use std::path::PathBuf;
@@ -42,14 +42,12 @@ const fn overlap(name: &'static str) -> Bug {
     Bug { found_as: "clients overlap", ..bug(name, 10, "--faults none") }
 }
 
-const QUICK: [Bug; 3] = [
-    overlap("permit-too-many"),
-    overlap("half-of-set"),
-    Bug {
-        found_as: "double success",
-        ..bug("double-success", 4, "--clients 1 --watchers 0 --sharers 0 --runners 9 --faults none")
-    },
-];
+const DOUBLE_SUCCESS: Bug = Bug {
+    found_as: "double success",
+    ..bug("double-success", 4, "--clients 1 --watchers 0 --sharers 0 --runners 9 --faults none")
+};
+
+const QUICK: [Bug; 2] = [overlap("permit-too-many"), overlap("half-of-set")];
 
 const IN_ONE_RUN: [Bug; 2] = [bug("lease-restarts", 40, ""), bug("follower-expires", 40, "")];
 
@@ -142,32 +140,6 @@ fn a_run_on_a_cluster_that_runs_already_does_nothing_to_it() {
     assert!(cluster.ids().into_iter().all(|id| cluster.node_mut(id).is_running()));
 }
 
-#[test]
-#[ignore = "needs a minute"]
-fn members_that_come_and_go_under_load_cost_no_lock() {
-    let mut untried = vec!["add-node", "remove-node", "replace-wiped", "transfer"];
-    // On a slow machine a run may end before each kind has had its turn. The next run takes those that are left.
-    for seed in 4..8 {
-        let kinds = format!("{},kill-leader", untried.join(","));
-        let said = clean_run(&["--seconds", "30", "--seed", &seed.to_string(), "--faults", &kinds]);
-        untried.retain(|kind| !took_effect(kind, &said));
-        if untried.is_empty() {
-            return;
-        }
-    }
-    panic!("{untried:?} never took effect");
-}
-
-#[test]
-#[ignore = "needs a minute"]
-fn leaders_that_die_in_the_middle_of_changes_of_members_cost_no_lock() {
-    let has_struck = (5..8).any(|seed| {
-        let said = clean_run(&["--seconds", "40", "--seed", &seed.to_string(), "--faults", "kill-mid-change"]);
-        took_effect("kill-mid-change", &said)
-    });
-    assert!(has_struck, "the leader was never killed in the middle of a change");
-}
-
 /// Whether the report of a run counts this kind of fault as having done something.
 fn took_effect(kind: &str, said: &str) -> bool {
     said.lines().any(|line| line.trim_start().starts_with(kind) && !line.contains(" 0 / "))
@@ -202,17 +174,8 @@ fn must_all_be_found(bugs: &[Bug]) {
 }
 
 #[test]
-fn bugs_that_need_no_fault_are_found() {
-    must_all_be_found(&QUICK);
-}
-
-#[test]
-#[ignore = "needs a minute"]
-fn bugs_that_need_faults_or_time_are_found() {
-    must_all_be_found(&IN_ONE_RUN);
-    if is_full_scale() {
-        OTHERS.iter().for_each(must_be_found);
-    }
+fn a_second_success_of_a_job_is_found() {
+    must_be_found(&DOUBLE_SUCCESS);
 }
 
 #[test]
@@ -220,4 +183,50 @@ fn a_wrong_command_line_is_exit_code_2_and_a_missing_history_3() {
     assert_eq!(chaos(&["--faults", "kill-nobody"]).0, Some(2));
     assert_eq!(chaos(&["check", "no-such-file"]).0, Some(3));
     assert_eq!(chaos(&["--endpoints", "127.0.0.1:1"]).0, Some(3));
+}
+
+/// The long runs, and most searches for planted bugs. `.ci/full` runs them.
+mod slow {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs a minute"]
+    fn members_that_come_and_go_under_load_cost_no_lock() {
+        let mut untried = vec!["add-node", "remove-node", "replace-wiped", "transfer"];
+        // On a slow machine a run may end before each kind has had its turn. The next run takes those that are left.
+        for seed in 4..8 {
+            let kinds = format!("{},kill-leader", untried.join(","));
+            let said = clean_run(&["--seconds", "30", "--seed", &seed.to_string(), "--faults", &kinds]);
+            untried.retain(|kind| !took_effect(kind, &said));
+            if untried.is_empty() {
+                return;
+            }
+        }
+        panic!("{untried:?} never took effect");
+    }
+
+    #[test]
+    #[ignore = "needs a minute"]
+    fn leaders_that_die_in_the_middle_of_changes_of_members_cost_no_lock() {
+        let has_struck = (5..8).any(|seed| {
+            let said = clean_run(&["--seconds", "40", "--seed", &seed.to_string(), "--faults", "kill-mid-change"]);
+            took_effect("kill-mid-change", &said)
+        });
+        assert!(has_struck, "the leader was never killed in the middle of a change");
+    }
+
+    #[test]
+    #[ignore = "needs half a minute"]
+    fn bugs_that_need_no_fault_are_found() {
+        must_all_be_found(&QUICK);
+    }
+
+    #[test]
+    #[ignore = "needs a minute"]
+    fn bugs_that_need_faults_or_time_are_found() {
+        must_all_be_found(&IN_ONE_RUN);
+        if is_full_scale() {
+            OTHERS.iter().for_each(must_be_found);
+        }
+    }
 }

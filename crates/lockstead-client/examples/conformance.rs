@@ -1,4 +1,4 @@
-//! Does with this client what `tests/conformance` asks for: a JSON object a line, and one in answer.
+//! Does with this client what `tests/clients/conformance` asks for: a JSON object a line, and one in answer.
 
 use std::collections::{BTreeMap, HashMap};
 use std::env;

@@ -72,7 +72,7 @@ mod inspect;
 mod lock;
 mod metadata;
 #[cfg(test)]
-#[path = "../../../tests/harness/mutations.rs"]
+#[path = "../../../tests/rust/harness/mutations.rs"]
 mod mutations;
 mod names;
 mod queue;

@@ -17,7 +17,7 @@ mod lifecycle;
 mod members;
 mod metrics;
 #[cfg(test)]
-#[path = "../../../tests/harness/mutations.rs"]
+#[path = "../../../tests/rust/harness/mutations.rs"]
 mod mutations;
 mod node;
 mod peer;
@@ -28,8 +28,6 @@ mod scripts;
 pub mod sim;
 mod snapshots;
 mod store;
-#[cfg(test)]
-mod tests;
 mod tls;
 mod types;
 mod vitals;

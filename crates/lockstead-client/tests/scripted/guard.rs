@@ -117,7 +117,7 @@ async fn work_is_stopped_when_the_lock_is_lost_and_not_begun_without_it() {
 
 #[tokio::test]
 async fn what_an_acquire_gets_is_what_a_renewal_and_a_release_take() {
-    if crate::rerun::has_rerun_without_settings("guard::what_an_acquire_gets_is_what_a_renewal_and_a_release_take") {
+    if crate::rerun::has_rerun_alone("guard::what_an_acquire_gets_is_what_a_renewal_and_a_release_take") {
         return;
     }
     // While this release is in flight, no other test's owner must get its token.
@@ -133,7 +133,7 @@ async fn what_an_acquire_gets_is_what_a_renewal_and_a_release_take() {
 
 #[tokio::test]
 async fn it_works_without_async() {
-    if crate::rerun::has_rerun_without_settings("guard::it_works_without_async") {
+    if crate::rerun::has_rerun_alone("guard::it_works_without_async") {
         return;
     }
     let node = granting(Vec::new()).await;

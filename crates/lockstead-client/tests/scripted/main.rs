@@ -6,7 +6,7 @@ mod guard;
 mod overload;
 mod proxies;
 mod renewals;
-#[path = "../../../../tests/harness/rerun.rs"]
+#[path = "../../../../tests/rust/harness/rerun.rs"]
 mod rerun;
 mod silent;
 mod terms;

@@ -121,7 +121,7 @@ async fn no_request_goes_to_a_leaders_address_that_leads_to_something_else() {
 
 #[tokio::test]
 async fn a_path_prefix_goes_before_every_path() {
-    if crate::rerun::has_rerun_without_settings("proxies::a_path_prefix_goes_before_every_path") {
+    if crate::rerun::has_rerun_alone("proxies::a_path_prefix_goes_before_every_path") {
         return;
     }
     let node = FakeNode::start(vec![error(404, "not_held")]).await;

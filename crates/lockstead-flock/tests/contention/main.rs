@@ -3,7 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "what tests share may fail like a test")]
 
 #[expect(dead_code, reason = "shared with tests that count more things")]
-#[path = "../../../../tests/harness/scale.rs"]
+#[path = "../../../../tests/rust/harness/scale.rs"]
 mod scale;
 #[path = "../support/mod.rs"]
 mod support;

@@ -2,7 +2,7 @@
 //!
 //! A replica reads clocks, draws random numbers, opens sockets and touches files only through its [`Host`]. So the
 //! simulator can run several replicas in one thread. Timers and tasks are tokio's, which it controls too.
-//! `tests/policy` keeps direct calls out of the other rooms.
+//! `tests/rust/policy` keeps direct calls out of the other rooms.
 
 mod anchor;
 mod bounds;

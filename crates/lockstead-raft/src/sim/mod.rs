@@ -6,6 +6,7 @@
 mod disk;
 mod files;
 mod log;
+mod probe;
 
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 pub use self::disk::{Durable, MemoryDisk, Syncs};
+pub use self::probe::Probe;
 use crate::bugs::{Bug, NAMED, parse};
 use crate::config::ReplicaConfig;
 use crate::consensus::{Term, last_quorum_ack, voters_in_force};

@@ -66,7 +66,6 @@ impl LogStore {
     }
 
     /// Bytes of all entries that this process has read or written.
-    #[cfg(test)]
     pub(crate) fn bytes_written(&self) -> u64 {
         self.backend.tail().bytes_written()
     }

@@ -134,7 +134,6 @@ impl Tail {
     }
 
     /// Bytes of all entries that were ever in it.
-    #[cfg(test)]
     pub(super) fn bytes_written(&self) -> u64 {
         self.end()
     }

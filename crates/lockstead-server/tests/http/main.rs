@@ -6,6 +6,7 @@ mod answers;
 mod batches;
 mod browsers;
 mod connections;
+mod descriptors;
 mod fake_node;
 mod limits;
 mod members;
@@ -14,6 +15,8 @@ mod operators;
 mod overload;
 mod reference;
 mod requests;
+#[path = "../../../../tests/rust/harness/rerun.rs"]
+mod rerun;
 mod streams;
 mod timeouts;
 mod waiting;

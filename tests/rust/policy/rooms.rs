@@ -1,0 +1,142 @@
+//! The rooms of lockstead-raft: which may name which, and which may reach for the machine.
+
+use std::collections::BTreeSet;
+
+use crate::policy::{code_lines, read, root, sources};
+
+const RAFT: &str = "crates/lockstead-raft/src";
+
+/// The folders and loose files, from the bottom up. Each names only those before it.
+const ROOMS: [&str; 24] = [
+    "types",
+    "error",
+    "metrics",
+    "host",
+    "tls",
+    "config",
+    "identity",
+    "feed",
+    "store",
+    "peer",
+    "consensus",
+    "node",
+    "vitals",
+    "leader",
+    "requests",
+    "members",
+    "snapshots",
+    "scripts",
+    "archive",
+    "lifecycle",
+    "health",
+    "bugs",
+    "replica",
+    "sim",
+];
+
+/// Calls that go past the host. The order of a hash map differs from run to run, so it is entropy too.
+const PAST_THE_HOST: &[&str] = &[
+    "SystemTime",
+    "std::time::Instant",
+    "UnixTime",
+    "wall_time(",
+    "SystemClock",
+    "rustix",
+    "getrandom",
+    "HashMap",
+    "HashSet",
+    "Tcp",
+    "tokio::net",
+    "fs::",
+    "File::",
+    ".exists()",
+    ".is_dir()",
+    ".is_file()",
+    ".metadata()",
+    ".read_dir()",
+    ".try_exists()",
+    "DiskLog",
+    "local_files",
+    "lockstead_flock",
+    "thread",
+    "spawn_blocking",
+    "std::env",
+    "std::process",
+    "Host::real",
+];
+
+/// The files that may make such calls, by the beginning of their paths, and the calls. An empty list allows all.
+const EXEMPT: [(&str, &[&str]); 12] = [
+    // These are the real host.
+    ("host/", &[]),
+    ("store/disk/", &[]),
+    ("store/mod.rs", &["DiskLog"]),
+    // This starts the replicas of tests on the real host.
+    ("sim/probe.rs", &["Host::real", "Tcp", "tokio::net"]),
+    // Certificates come from real files, and expire by the real clock. A replica without TLS runs none of this.
+    ("tls/", &[]),
+    // These run while no replica does.
+    ("identity/migrate.rs", &[]),
+    ("identity/offline.rs", &[]),
+    ("lifecycle/recover.rs", &["local_files", "Host::real"]),
+    ("store/first.rs", &["local_files"]),
+    ("compat.rs", &["SystemClock"]),
+    // `Replica::open` chooses the real host, and reads the planted bug.
+    ("replica/start.rs", &["Tcp", "tokio::net", "Host::real"]),
+    ("bugs/", &["std::env", "fs::", "DiskLog"]),
+];
+
+/// Each file of the crate by its path, with its text up to its tests. Files of tests are left out.
+fn files() -> Vec<(String, String)> {
+    let files = sources(RAFT).into_iter().map(|path| {
+        let name = path.strip_prefix(root().join(RAFT)).expect("a file of the crate").to_string_lossy().into_owned();
+        (name, read(&path).split("#[cfg(test)]\nmod tests {").next().unwrap_or_default().to_owned())
+    });
+    let files: Vec<_> = files.filter(|(name, _)| !name.contains("tests") && !name.ends_with("fakes.rs")).collect();
+    assert!(files.len() > 80, "the source is elsewhere");
+    files
+}
+
+#[test]
+fn a_room_names_only_the_rooms_below_it() {
+    let rank = |room: &str| ROOMS.iter().position(|known| *known == room);
+    let mut upwards = BTreeSet::new();
+    for (name, text) in files().into_iter().filter(|(name, _)| name != "lib.rs" && name != "compat.rs") {
+        let module: Vec<_> = name.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
+        let own = rank(module[0]).unwrap_or_else(|| panic!("{} is missing in ROOMS", module[0]));
+        let roots = ["crate::".to_owned(), "super::".repeat(module.len())];
+        for (_, line) in code_lines(&text) {
+            for rest in roots.iter().flat_map(|root| line.split(root.as_str()).skip(1)) {
+                // A name that is no room comes through the crate's root, which could export anything.
+                let other = rest.split(|letter: char| !letter.is_alphanumeric()).next().unwrap();
+                if rank(other).is_none_or(|other| other > own) {
+                    upwards.insert(format!("{name} names {other}"));
+                }
+            }
+        }
+    }
+    // The host hands out the log's storage, whose interface is written in the terms of the store.
+    assert_eq!(upwards, ["host/mod.rs names store".to_owned()].into());
+}
+
+#[test]
+fn a_replica_reaches_its_machine_only_through_the_host() {
+    let mut found = Vec::new();
+    for (name, text) in files() {
+        let exempt = EXEMPT.iter().find(|(start, _)| name.starts_with(start)).map(|(_, calls)| *calls);
+        if exempt.is_some_and(<[_]>::is_empty) {
+            continue;
+        }
+        for (number, line) in code_lines(&text) {
+            let has = |call: &str| {
+                line.match_indices(call).any(|(at, _)| call.starts_with('.') || !line[..at].ends_with('_'))
+            };
+            let calls = PAST_THE_HOST.iter().filter(|call| has(call) && !exempt.unwrap_or_default().contains(call));
+            found.extend(calls.map(|call| format!("{name}:{number} uses {call}")));
+            if line.split(' ').any(|word| word == "static") {
+                found.push(format!("{name}:{number} has state that all replicas of a process would share"));
+            }
+        }
+    }
+    assert_eq!(found, [""; 0]);
+}
