@@ -40,7 +40,7 @@ class Jars(Fetched):
         return {"CLASSPATH": f"{self.folder}/*"}
 
 
-REDIS_PY = WithOwnTests("redis==8.2.1", "pytest-asyncio==1.5.0")
+REDIS_PY = WithOwnTests("redis==8.2.1", "pytest-asyncio==1.5.0", "pytest-rerunfailures==16.7")
 POTTERY = WithOwnTests("pottery==3.0.1", "redis==5.2.1", "pytest-asyncio==1.5.0", "pytest-rerunfailures==16.7")
 PYTHON_REDIS_LOCK = WithOwnTests("python-redis-lock==4.0.1", "redis==8.2.1", "process-tests==3.0.0")
 REDLOCK = Npm("redlock@5.0.0-beta.2", "ioredis@5.9.2")

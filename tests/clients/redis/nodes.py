@@ -44,7 +44,7 @@ class Nodes(Cluster):
         """Kills the leader, and returns when it leads again."""
         self.nodes[0].kill()
         # This is a write, so it shows that there is a new leader.
-        run(self.program, "acquire", f"after-failover/{secrets.token_hex(8)}", "--ttl", "1s", env=self.variables)
+        run(self.program, "acquire", f"after-failover/{secrets.token_hex(8)}", "--ttl", "1m", env=self.variables)
         self.heal()
 
 

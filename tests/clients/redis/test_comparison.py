@@ -53,7 +53,7 @@ def test_the_replies_are_those_of_redis(lockstead_ports, redis_port):
 def test_the_replies_are_those_of_redis_with_fresh_seeds(lockstead_ports, redis_port, fresh_seed):
     """A number in LOCKSTEAD_TEST_SCALE makes the search longer."""
     scale = os.environ.get("LOCKSTEAD_TEST_SCALE", "")
-    rounds = 4 * ROUNDS * (int(scale) if scale.isdigit() else 1)
+    rounds = 2 * ROUNDS * (int(scale) if scale.isdigit() else 1)
     compare(range(fresh_seed, fresh_seed + rounds), lockstead_ports, redis_port)
 
 

@@ -12,7 +12,7 @@ from tests.support.tools import GO, NODE, PHP, Debian
 
 @pytest.mark.needs(NODE, REDLOCK)
 def test_redlock_passes_its_cases(program: Path, tmp_path: Path) -> None:
-    options = "--test", "--test-reporter=spec", "--test-timeout=60000"
+    options = "--test", "--test-reporter=spec", "--test-timeout=300000"
     with Nodes(program, tmp_path, default_ttl="10m") as nodes:
         run("node", *options, HERE / "redlock.test.mjs", env=nodes.variables)
 

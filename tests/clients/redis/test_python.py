@@ -45,6 +45,8 @@ def count_passes(library: WithOwnTests, nodes: Nodes, *arguments: str) -> int:
 def test_redis_py_passes_its_own_tests(nodes: Nodes, protocol: str) -> None:
     url = f"redis://{LOOPBACK}:{nodes.port}/0"
     options = *ASYNCIO, "--redis-url", url, "--redis-mod-url", url, "--protocol", protocol
+    # Some take a lock for 100 ms. On a busy machine the write can last longer, and then Lockstead does not confirm it.
+    options += "--reruns", "5", "--only-rerun", "outcome unknown"
     assert count_passes(REDIS_PY, nodes, *options, "tests/test_lock.py", "tests/test_asyncio/test_lock.py") == 128
 
 

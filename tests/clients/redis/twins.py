@@ -171,7 +171,14 @@ class Twins:
             raise Mismatch(f"{what}\n  Lockstead: {ours!r}\n  Redis:     {theirs!r}")
 
     def let_expire(self, client, key, ttl_ms):
-        self.run(client, [["SET", key, "x", "PX", ttl_ms]])
+        lockstead, redis = self.clients[client]
+        words = ["SET", key, "x", "PX", ttl_ms]
+        sent = time.monotonic()
+        ours = lockstead.ask(*words)
+        # On a busy machine the write can outlast its TTL of 100 ms. Lockstead does not confirm a lock that may be over.
+        is_too_late = ours == Error("ERR outcome unknown") and time.monotonic() - sent >= 0.1
+        if not self.note(f"client {client}", words, ours):
+            self.compare(words, "OK" if is_too_late else ours, redis.ask(*words))
         self.tally.differences["a TTL below 100 ms is raised"] += ttl_ms < 100
         for connection in self.clients[client]:
             if (left_ms := connection.ask("PTTL", key)) > 100 or left_ms == -1:

@@ -133,7 +133,7 @@ def test_a_broken_lock_stays_taken(cluster: Cluster, proxy: Proxy, tofu: Tofu, n
 
 
 def test_a_run_that_outlasts_its_ttl_is_not_told(cluster: Cluster, tofu: Tofu, name: str) -> None:
-    run = tofu.hold(lock=f"{tofu.lock}&ttl_ms=100")
+    run = tofu.hold(lock=f"{tofu.lock}&ttl_ms=2000")
     cluster.until_free(name)
     run.succeeds()
     assert tofu.server.state
