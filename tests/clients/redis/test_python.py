@@ -1,6 +1,7 @@
 """Python's lock libraries. Each runs its own tests."""
 
 import os
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from xml.etree import ElementTree
@@ -30,11 +31,13 @@ def nodes(program: Path, tmp_path: Path) -> Iterator[Nodes]:
 def count_passes(library: WithOwnTests, nodes: Nodes, *arguments: str) -> int:
     """Runs the library's own tests, of which none may fail."""
     report = nodes.folder / "report.xml"
-    options = ["--quiet", "--disable-warnings", "-p", "no:cacheprovider"]
-    options += ["--basetemp", nodes.folder / "tmp", "--junit-xml", report]
+    options = ["--quiet", "--disable-warnings", "-p", "no:cacheprovider", "--junit-xml", report]
     # This folder has pottery's fixtures, and the `redis-server` that python-redis-lock starts.
     variables = nodes.variables | {"PYTHONPATH": HERE, "PATH": f"{HERE}:{os.environ['PATH']}", "PYTEST_ADDOPTS": ""}
-    run(library.folder / "bin/pytest", *options, *arguments, cwd=library.folder, env=variables)
+    # Below `tmp_path`, the paths of python-redis-lock's Unix sockets would be too long.
+    with tempfile.TemporaryDirectory() as temporary:
+        options += ["--basetemp", temporary]
+        run(library.folder / "bin/pytest", *options, *arguments, cwd=library.folder, env=variables)
     cases = ElementTree.parse(report).iter("testcase")
     # A test that was run again is listed again.
     return len({(case.get("classname"), case.get("name")) for case in cases if case.find("skipped") is None})
