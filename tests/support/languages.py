@@ -42,6 +42,8 @@ def command_of(language, binary, folder, go_options=()):
     """The command of a driver. Go's and Java's are built in the folder first."""
     clients = clients_with_drivers(folder)
     variables = os.environ | variables_for(TOOLS[language].tools)
+    # Without `site`, and with cached bytecode whatever the environment says, a start takes half the time.
+    python = sys.executable, "-S", "-E", "-X", f"pycache_prefix={folder / 'bytecode'}"
     match language:
         case "go":
             driver = folder / "go-driver"
@@ -58,9 +60,9 @@ def command_of(language, binary, folder, go_options=()):
             without_curl = "disable_functions=curl_multi_init,curl_init"
             return ["php", "-d", without_curl, clients / "php" / "conformance.php", "--without-curl"]
         case "python":
-            return [sys.executable, clients / "python" / "conformance.py"]
+            return [*python, clients / "python" / "conformance.py"]
         case "asyncio":  # Python has two clients.
-            return [sys.executable, clients / "python" / "conformance.py", "--async"]
+            return [*python, clients / "python" / "conformance.py", "--async"]
         case "ruby":  # RubyGems would be half of each start.
             return ["ruby", "--disable-gems", clients / "ruby" / "conformance.rb"]
         case "rust":

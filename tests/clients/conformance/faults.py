@@ -1,5 +1,4 @@
-"""What each client must do when nodes die or hang. One case comes after the other, on a cluster of their own,
-whose nodes all run again before the next one."""
+"""What each client must do when nodes die or hang. Each case has a cluster of its own."""
 
 from tests.clients.conformance.registry import disturbing_case
 from tests.support.expect import FENCE, TOKEN, above, expect

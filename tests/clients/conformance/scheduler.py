@@ -20,7 +20,9 @@ CROWD = 1_100
 # More at once would only make each other late.
 CASES_AT_ONCE = 40
 CASES_AT_ONCE_PER_CLIENT = 10
-DISTURBED_AT_ONCE = 5
+DISTURBED_AT_ONCE = 3
+# For clusters whose leader stays. Fewer heartbeats save much CPU time, and a busy machine causes no election.
+STEADY = ["--election-ms=1500"]
 # These modules have the longest cases. They begin first, so that the others go on beside them.
 LONG_TOPICS = "long_waits", "older", "many_locks", "batches", "polls", "orphans"
 
@@ -52,21 +54,20 @@ class Scheduler(ExitStack):
         self.program = program
         self.commands = commands
         self.folder = folder
-        self.of_thread = threading.local()
         self.settings: set[Setting] = set()
 
     def begin(self, runs: list[Run], kill_seconds: float | None) -> None:
         """Gives each run its `outcome`."""
-        # Nodes end with the thread that started them, so the threads of the pools have to last until the end.
+        # Nodes end with the thread that started them, so the killer's thread has to last until the end.
         calm = self.pool(min(CASES_AT_ONCE, CASES_AT_ONCE_PER_CLIENT * len(self.commands)))
         disturbed = self.pool(DISTURBED_AT_ONCE)
         killer = self.pool(1)
 
-        cluster = self.cluster(3, "calm")
+        cluster = self.cluster(3, "calm", options=[] if kill_seconds else STEADY)
         numbers = range(CROWD if any(run.case.__name__.startswith("a_list_") for run in runs) else 0)
         crowd = sorted(calm.map(lambda number: cluster.hold(f"crowd #&%2F/{number:04}")["name"], numbers))
-        stranger = self.cluster(1, "stranger")
-        secured = self.cluster(3, "secured", speaks_tls=True)
+        stranger = self.cluster(1, "stranger", options=STEADY)
+        secured = self.cluster(3, "secured", speaks_tls=True, options=STEADY)
         self.shared = Shared(stranger, secured, crowd, bool(kill_seconds), self.folder)
         names = {run.balancer for run in runs if run.balancer}
         self.balancers = {name: self.enter_context(Balancer(name, cluster, self.folder / name)) for name in names}
@@ -85,8 +86,8 @@ class Scheduler(ExitStack):
     def pool(self, threads: int) -> ThreadPoolExecutor:
         return self.enter_context(ThreadPoolExecutor(threads))
 
-    def cluster(self, size: int, name: str, **options: bool) -> Cluster:
-        return self.enter_context(Cluster(size, self.program, self.folder / name, **options))
+    def cluster(self, size: int, name: str, **settings: object) -> Cluster:
+        return self.enter_context(Cluster(size, self.program, self.folder / name, **settings))
 
     def attempt(self, run: Run, cluster: Cluster) -> None:
         command = self.commands[run.language]
@@ -102,11 +103,9 @@ class Scheduler(ExitStack):
             self.settings.remove(setting)
 
     def disturb(self, run: Run) -> None:
-        """Each thread has a cluster of its own for these cases."""
-        if not hasattr(self.of_thread, "cluster"):
-            self.of_thread.cluster = self.cluster(3, f"disturbed-{threading.get_native_id()}")
-        self.of_thread.cluster.heal()
-        self.attempt(run, self.of_thread.cluster)
+        folder = self.folder / f"{run.case.__name__}-{run.language}"
+        with Cluster(3, self.program, folder) as cluster:
+            self.attempt(run, cluster)
 
     def cancel(self, *pools: ThreadPoolExecutor) -> None:
         """After Ctrl-C or `-x`, cases are still under way. Without their drivers they end soon."""
