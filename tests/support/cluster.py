@@ -144,7 +144,7 @@ class Node:
         return answer
 
     def lead(self):
-        """Takes over as the leader. Unlike `Cluster.make_leader`, it asks no other node."""
+        """Takes over as the leader."""
 
         def leads():
             self.try_ask("/v1/admin/leader", {"to": self.id, "wait_ms": 2_000})
@@ -257,13 +257,6 @@ class Cluster:
                     return self.nodes[leader - 1]
 
         return eventually("a node knows the leader", named, within=60)
-
-    def make_leader(self, node):
-        def leads():
-            self.ask("/v1/admin/leader", {"to": node.id, "wait_ms": 1_500})
-            return self.leader() is node
-
-        eventually(f"node {node.id} leads", leads, within=60)
 
     def ask(self, path, body=None):
         give_up = time.monotonic() + 60

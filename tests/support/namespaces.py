@@ -30,7 +30,7 @@ def private_network() -> Iterator[None]:
     with open(THREADS_NAMESPACE, "rb") as outer, ExitStack() as ends:
         call_libc("unshare", CLONE_NEWNET)
         ends.callback(call_libc, "setns", outer.fileno(), CLONE_NEWNET)
-        ends.callback(ports.leave_block)
+        ends.enter_context(ports.separate_ports())
         private = os.readlink(THREADS_NAMESPACE)
         ends.callback(eventually, "the private network's processes end", lambda: not kill_processes_in(private))
 

@@ -7,6 +7,7 @@ one. The Rust tests reserve the same blocks in the same way: see `ports.rs` in l
 import socket
 import threading
 from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 
 LOOPBACK = "127.0.0.1"
 # These are below the ports of outgoing connections, so none of those can sit on the port of a node that starts again.
@@ -15,15 +16,12 @@ BLOCKS = range(20_000, 31_000, 250)
 
 
 def reserved_ports() -> Iterator[int]:
-    reservations = []
-    for first in reversed(BLOCKS):
-        reservation = socket.socket(type=socket.SOCK_DGRAM)
-        try:
-            reservation.bind((LOOPBACK, first))
-        except OSError:
-            reservation.close()
-        else:
-            reservations.append(reservation)
+    with ExitStack() as reservations:
+        for first in reversed(BLOCKS):
+            try:
+                reservations.enter_context(socket.socket(type=socket.SOCK_DGRAM)).bind((LOOPBACK, first))
+            except OSError:
+                continue
             yield from range(first, first + BLOCKS.step)
 
 
@@ -44,7 +42,14 @@ def free_port() -> int:
     raise OSError(f"all ports from {BLOCKS.start} to {BLOCKS.stop} are taken")
 
 
-def leave_block() -> None:
-    """Skips the rest of the current block. Its reservation counts only in the network namespace where it was made."""
-    with _giving:
-        next(port for port in _ports if (port + 1) % BLOCKS.step == 0)
+@contextmanager
+def separate_ports() -> Iterator[None]:
+    """For the time in another network namespace. A reservation counts only in the namespace where it was made."""
+    global _ports
+    outer = _ports
+    _ports = reserved_ports()
+    try:
+        yield
+    finally:
+        _ports.close()
+        _ports = outer

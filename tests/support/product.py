@@ -91,10 +91,11 @@ class LastRelease(Product, Tool):
 
 
 LAST_RELEASE = LastRelease()
-_under_test = Product()
+_under_test: Product | None = None
 
 
 def under_test() -> Product:
+    assert _under_test, "the product is not chosen yet: a conftest.py is imported before pytest has read its options"
     return _under_test
 
 

@@ -33,7 +33,7 @@ class Nodes(Cluster):
 
     def until_ready(self) -> None:
         super().until_ready()
-        self.make_leader(self.nodes[0])
+        self.nodes[0].lead()
 
     @property
     def variables(self) -> dict[str, object]:
