@@ -1,70 +1,85 @@
-# Runs named steps and times them. Sourced from the root of the repository.
+# Runs named steps, and reports the time and the CPU time of each. Sourced from the root, after tools.bash.
+#
+# The steps of a lane run in turn, and lanes run side by side. Each step is a process that runs the script again.
 
 exec </dev/null
 export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
 
+script=.ci/${0##*/}
 step_names=() step_plan=() step_times=() steps_failed=() steps_skipped=()
-step_prerequisite=
+current_lane=main
+step_prerequisites=
 # A script may set this. A step that takes longer is killed, so that the run still gets to its report.
 step_seconds_max=86400
-declare -A step_commands step_needs_root step_needs
+declare -A step_commands step_needs_root step_needs step_follows step_lane step_state step_of_process
 
-# step [--root] NAME COMMAND...: declares a step.
+# step [--root] [--after STEP] NAME COMMAND...: declares a step. `--after` names an earlier step of another lane.
 step() {
-    if [[ $1 == --root ]]; then
-        shift
-        step_needs_root[$1]=yes
-    fi
+    local as_root='' after=''
+    [[ $1 != --root ]] || { as_root=yes && shift; }
+    [[ $1 != --after ]] || { after=$2 && shift 2; }
     step_names+=("$1")
     step_commands[$1]=$(printf '%q ' "${@:2}")
-    step_needs[$1]=$step_prerequisite
+    step_needs_root[$1]=$as_root
+    step_needs[$1]=$step_prerequisites
+    step_follows[$1]=$after
+    step_lane[$1]=$current_lane
 }
 
-# The steps that are declared from here on need this step. It runs before them, and they are skipped if it fails.
-later_steps_need() { step_prerequisite=$1; }
+# The steps that are declared from here on are in this lane.
+lane() { current_lane=$1; }
 
-# Until the output of the build is on the disk, it slows down the syncs of the nodes in the tests.
-build_tests() {
-    cargo test --workspace --locked --no-run
-    sync --file-system "${CARGO_TARGET_DIR:-target}"
-}
-
-# Also the tests that a plain `cargo test` ignores, because they need root, a tool or much time.
-# Its arguments go to the test programs.
-all_tests() {
-    install_packages faketime curl
-    cargo test --workspace --locked --no-fail-fast -- --include-ignored "$@"
-}
+# The steps that are declared from here on need these steps. These run before them, and a failure skips them.
+later_steps_need() { step_prerequisites=$*; }
 
 # The comment at the top of the script, and its steps.
 usage() {
     local name
-    sed -n '1d; /^#/!q; s/^# \?//p' ".ci/${0##*/}"
-    printf '\nusage: %s [STEP...]\n\n' "$0"
+    sed -n '1d; /^#/!q; s/^# \?//p' "$script"
+    printf '\nusage: %s [--resume] [STEP...]\n\n' "$0"
+    printf '  --resume leaves out the steps that have passed on this commit, with the same uncommitted changes.\n\n'
     for name in "${step_names[@]}"; do echo "  $name${step_needs_root[$name]:+ (needs root)}"; done
 }
 
-# Checks the names, and puts them into step_plan with the steps that they need.
+# Checks the names, and puts them into step_plan with the steps that they need, in the order of their declaration.
 plan_steps() {
-    local name needed for_root=()
+    local name wanted='' for_root=()
     for name in "$@"; do
-        if [[ $name == -h || $name == --help ]]; then
-            usage
-            exit
-        elif [[ -z $name || -z ${step_commands[$name]-} ]]; then
+        if [[ -z $name || -z ${step_commands[$name]-} ]]; then
             echo "$0: no step is named '$name'. The steps: ${step_names[*]}" >&2
             exit 2
         fi
-        [[ -z ${step_needs_root[$name]-} ]] || for_root+=("$name")
-        needed=${step_needs[$name]}
-        [[ -z $needed || " ${step_plan[*]} " == *" $needed "* ]] || step_plan+=("$needed")
-        [[ " ${step_plan[*]} " == *" $name "* ]] || step_plan+=("$name")
+        [[ -z ${step_needs_root[$name]} ]] || for_root+=("$name")
+        wanted+=" $name ${step_needs[$name]} "
     done
     if ((EUID != 0 && ${#for_root[@]})); then
         echo "$0: nothing was checked, because these steps need root: ${for_root[*]}" >&2
         echo "Run it as root, or name other steps: see $0 --help" >&2
         exit 1
     fi
+    for name in "${step_names[@]}"; do
+        [[ $wanted == *" $name "* ]] || continue
+        step_plan+=("$name")
+        step_state[$name]=waiting
+    done
+}
+
+# A digest of the commit and of all uncommitted changes.
+tree_digest() {
+    {
+        git rev-parse HEAD
+        git diff --binary --no-ext-diff HEAD
+        git ls-files -z --others --exclude-standard | xargs -0r sha256sum -- 2>&1 || true
+    } | sha256sum
+}
+
+leave_out_passed_steps() {
+    local name
+    for name in "${step_plan[@]}"; do
+        cmp --silent - "$records/$name.passed" <<<"$digest" || continue
+        step_state[$name]=passed
+        step_times+=("$(<"$records/$name.time")  $name: passed in an earlier run")
+    done
 }
 
 # Names and kills a process and all below it. Each is stopped first, so that it starts no other.
@@ -85,27 +100,92 @@ limit_step() {
     for child in $(pgrep --parent $$); do ((child == self)) || kill_tree "$child"; done
 }
 
-run_step() {
-    local name=$1 start=$SECONDS status limiter
-    echo "=== $name: ${step_commands[$name]}"
+# The process of one step.
+perform_step() {
+    local name=$1 status
     limit_step "$name" &
-    limiter=$!
+    # shellcheck disable=SC2064 # The process ID is that of now.
+    trap "kill $! 2>/dev/null" EXIT
     # Bash ignores `set -e` in all that runs under `if`, `&&` or `||`. So neither this subshell nor a caller may use them.
     set +e
     (
         set -e
-        trap 'exit 130' INT
         eval "${step_commands[$name]}"
     )
     status=$?
-    kill "$limiter" 2>/dev/null
-    set -e
-    step_times+=("$(printf '%5d s  %s' $((SECONDS - start)) "$name")")
-    if ((status != 0)); then
+    # The second line has the user and system time of all children, as in 1m2.345s 0m6.789s.
+    times >"$records/$name.cpu"
+    awk -F '[ms]' -v wall=$SECONDS 'NR == 2 { printf "%5d s %5d s CPU", wall, 60 * ($1 + $3) + $2 + $4 }' \
+        "$records/$name.cpu" >"$records/$name.time"
+    exit $status
+}
+
+start_step() {
+    local name=$1
+    echo "=== $name: ${step_commands[$name]}"
+    rm -f "$records/$name.passed"
+    : >"$records/$name.time"
+    # A background job would ignore Ctrl-C without `--default-signal`, and so would the programs under test.
+    env --default-signal=INT,QUIT "$script" --perform "$name" &>"$records/$name.log" &
+    step_of_process[$!]=$name
+    step_state[$name]=running
+}
+
+# any_step_is STATES STEP...
+any_step_is() {
+    local name
+    for name in "${@:2}"; do [[ ! ${step_state[$name]-} =~ ^($1)$ ]] || return 0; done
+    return 1
+}
+
+# shellcheck disable=SC2086 # These are lists of names.
+start_due_steps() {
+    local name
+    local -A lane_is_taken
+    for name in "${step_plan[@]}"; do
+        if any_step_is waiting "$name" && any_step_is 'failed|skipped' ${step_needs[$name]}; then
+            step_state[$name]=skipped
+            steps_skipped+=("$name")
+        fi
+        any_step_is 'waiting|running' "$name" || continue
+        [[ -z ${lane_is_taken[${step_lane[$name]}]-} ]] || continue
+        lane_is_taken[${step_lane[$name]}]=yes
+        if any_step_is waiting "$name" && ! any_step_is 'waiting|running' ${step_needs[$name]} ${step_follows[$name]}; then
+            start_step "$name"
+        fi
+    done
+}
+
+# finish_step PROCESS: shows the output in one piece, so that lanes don't mix their lines.
+finish_step() {
+    local name=${step_of_process[$1]} status=0
+    wait "$1" || status=$?
+    unset "step_of_process[$1]"
+    [[ ! -s $records/$name.log ]] || cat - "$records/$name.log" <<<"=== output of $name"
+    step_times+=("$(<"$records/$name.time")  $name")
+    if ((status == 0)); then
+        step_state[$name]=passed
+        # If a file has changed meanwhile, it is unknown which version has passed.
+        [[ $(tree_digest) != "$digest" ]] || echo "$digest" >"$records/$name.passed"
+    else
+        step_state[$name]=failed
         steps_failed+=("$name")
         step_times[-1]+=": FAILED with exit code $status"
     fi
     echo "--- ${step_times[-1]}"
+}
+
+# `wait -n` would miss a process that has ended before it is called.
+finish_next_step() {
+    local process
+    while true; do
+        for process in "${!step_of_process[@]}"; do
+            kill -0 "$process" 2>/dev/null && continue
+            finish_step "$process"
+            return
+        done
+        sleep 0.2
+    done
 }
 
 report_failures() {
@@ -113,25 +193,53 @@ report_failures() {
     ((${#steps_failed[@]})) || return 0
     ((${#steps_skipped[@]} == 0)) || echo "=== skipped, because a step that they need failed: ${steps_skipped[*]}"
     echo "=== ${#steps_failed[@]} of ${#step_times[@]} steps FAILED after $SECONDS s. To repeat each:"
-    for name in "${steps_failed[@]}"; do echo "    .ci/${0##*/} $name"; done
+    for name in "${steps_failed[@]}"; do echo "    $script $name"; done
+}
+
+# stop_run SIGNAL: Ctrl-C has reached the steps too, and they get time to clean up.
+stop_run() {
+    local process
+    trap - INT TERM
+    echo "=== interrupted. To go on: $script --resume"
+    for process in "${!step_of_process[@]}"; do
+        [[ $1 == INT ]] && timeout 20 tail --pid "$process" --follow /dev/null && continue
+        kill_tree "$process"
+    done
+    report_failures
+    kill "-$1" $$
 }
 
 # Runs the steps with these names, or all of them. It goes on after a failure, and then exits with 1 at the end.
 run_steps() {
-    local name
-    (($#)) || set -- "${step_names[@]}"
-    plan_steps "$@"
-    # Without this, a step that handles Ctrl-C would only count as failed, and the run would go on.
-    trap 'echo "=== interrupted"; jobs -p | xargs -r kill 2>/dev/null || true; report_failures; trap - INT; kill -INT $$' INT
-    for name in "${step_plan[@]}"; do
-        if [[ -n ${step_needs[$name]} && " ${steps_failed[*]} " == *" ${step_needs[$name]} "* ]]; then
-            steps_skipped+=("$name")
-        else
-            run_step "$name"
-        fi
+    local word resumes='' names=()
+    records=${target:?}/ci/${0##*/}
+    [[ ${1-} != --perform ]] || perform_step "$2"
+    for word in "$@"; do
+        case $word in
+            -h | --help) usage && exit ;;
+            --resume) resumes=yes ;;
+            *) names+=("$word") ;;
+        esac
     done
+    ((${#names[@]})) || names=("${step_names[@]}")
+    plan_steps "${names[@]}"
+    mkdir -p "$records"
+    digest=$(tree_digest)
+    [[ -z $resumes ]] || leave_out_passed_steps
+    echo "=== while a step runs, its output is in $records/STEP.log"
+    trap 'stop_run INT' INT
+    trap 'stop_run TERM' TERM
+    start_due_steps
+    while any_step_is running "${step_plan[@]}"; do
+        finish_next_step
+        start_due_steps
+    done
+    if any_step_is waiting "${step_plan[@]}"; then
+        echo "$0: some steps wait for each other, and have not run" >&2
+        exit 2
+    fi
     printf '%s\n' "${step_times[@]}"
     report_failures
     ((${#steps_failed[@]} == 0)) || exit 1
-    echo "=== ${#step_plan[@]} of ${#step_names[@]} steps run, all green after $SECONDS s"
+    echo "=== ${#step_plan[@]} of ${#step_names[@]} steps, all green after $SECONDS s"
 }

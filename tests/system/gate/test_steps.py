@@ -1,0 +1,89 @@
+"""The runner of CI's steps, on small scripts in a repository of their own. It must never call a broken run green."""
+
+import re
+import subprocess
+
+import pytest
+
+from tests.support.commands import run
+from tests.support.product import ROOT
+from tests.support.tools import Debian
+
+pytestmark = pytest.mark.needs(Debian("git", "pgrep=procps"))
+
+
+class Script:
+    """A script like .ci/run. Its steps can `note` a word."""
+
+    def __init__(self, folder, steps):
+        self.folder = folder
+        self.path = folder / ".ci/run"
+        self.path.parent.mkdir()
+        head = f'#!/usr/bin/env bash\nset -euo pipefail\ntarget=$PWD/target\nsource "{ROOT}/.ci/steps.bash"'
+        self.path.write_text(f'{head}\nnote() {{ echo "noted $1"; }}\n{steps}\nrun_steps "$@"\n')
+        self.path.chmod(0o755)
+        (folder / ".gitignore").write_text("/target\n")
+        run("git", "init", "--quiet", cwd=folder)
+        self.commit()
+
+    def commit(self):
+        settings = "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"
+        run("git", "add", ".", cwd=self.folder)
+        run("git", *settings, "commit", "--quiet", "--allow-empty", "--message=test", cwd=self.folder)
+
+    def __call__(self, *words):
+        """Returns the exit code, and the words that were noted."""
+        command = [self.path, *words]
+        ran = subprocess.run(command, cwd=self.folder, stdout=subprocess.PIPE, text=True, timeout=120, check=False)
+        self.output = ran.stdout
+        print(self.output)
+        return ran.returncode, re.findall(r"^noted (\w+)$", self.output, re.MULTILINE)
+
+
+def test_a_failure_in_any_lane_fails_the_run_and_skips_only_what_needs_it(tmp_path):
+    steps = """
+        fails_early() { false; note unreached; }
+        lane side; step broken fails_early
+        lane main; step --after broken free note free
+        later_steps_need broken; step bound note bound
+    """
+    script = Script(tmp_path, steps)
+    assert script() == (1, ["free"])
+    assert script("bound") == (1, [])
+    assert script("free") == (0, ["free"])
+    assert script("unknown") == (2, [])
+
+
+def test_lanes_run_side_by_side(tmp_path):
+    steps = """
+        step pipe mkfifo target/pipe; later_steps_need pipe
+        lane one; step reader cat target/pipe
+        lane two; step writer eval 'note met >target/pipe'
+    """
+    assert Script(tmp_path, steps)() == (0, ["met"])
+
+
+def test_a_run_resumes_only_on_the_same_files(tmp_path):
+    script = Script(tmp_path, "step first note first; step second eval 'note second; test -e target/mended'")
+    assert script() == (1, ["first", "second"])
+    assert script("--resume") == (1, ["second"])
+    (tmp_path / "target/mended").touch()
+    assert script("--resume") == (0, ["second"])
+    assert script("--resume") == (0, [])
+    assert script() == (0, ["first", "second"])
+    file = tmp_path / "new file"
+    for change in file.touch, script.commit, lambda: file.write_text("changed"):
+        change()
+        assert script("--resume") == (0, ["first", "second"])
+
+
+def test_a_step_that_hangs_is_killed_and_fails(tmp_path):
+    script = Script(tmp_path, "step_seconds_max=1; step hangs sleep 600")
+    assert script() == (1, [])
+    assert "hangs has not ended" in script.output
+
+
+def test_the_report_has_the_cpu_time_of_a_step(tmp_path):
+    script = Script(tmp_path, "step busy python3 -c 'import time\nwhile time.process_time() < 1.1: pass'")
+    assert script() == (0, [])
+    assert re.search(r" [1-9] s CPU  busy", script.output)
