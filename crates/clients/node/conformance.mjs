@@ -1,5 +1,5 @@
 // Does what the lines on stdin ask for, through the public API: see
-// tests/conformance.
+// tests/clients/conformance.
 
 import { appendFileSync } from "node:fs";
 import { createInterface } from "node:readline";
