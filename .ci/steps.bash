@@ -4,10 +4,13 @@
 
 exec </dev/null
 export CI=true CARGO_TERM_COLOR=never CARGO_INCREMENTAL=0
+# With any of these, a step would check less than its name says.
+unset PYTEST_ADDOPTS LOCKSTEAD_TEST_{ARGS,POSIX_FORM,ROW} UI_FROM_TREE UPDATE_DOCS
 
 script=.ci/${0##*/}
 step_names=() step_plan=() step_times=() steps_failed=() steps_skipped=()
 current_lane=main
+lane_follows=
 step_prerequisites=
 # A script may set this. A step that takes longer is killed, so that the run still gets to its report.
 step_seconds_max=86400
@@ -22,12 +25,15 @@ step() {
     step_commands[$1]=$(printf '%q ' "${@:2}")
     step_needs_root[$1]=$as_root
     step_needs[$1]=$step_prerequisites
-    step_follows[$1]=$after
+    step_follows[$1]="$after $lane_follows"
     step_lane[$1]=$current_lane
 }
 
-# The steps that are declared from here on are in this lane.
-lane() { current_lane=$1; }
+# lane NAME [STEP...]: the steps that are declared from here on are in this lane, and wait for these steps of other lanes.
+lane() {
+    current_lane=$1
+    lane_follows=${*:2}
+}
 
 # The steps that are declared from here on need these steps. These run before them, and a failure skips them.
 later_steps_need() { step_prerequisites=$*; }
@@ -37,7 +43,7 @@ usage() {
     local name
     sed -n '1d; /^#/!q; s/^# \?//p' "$script"
     printf '\nusage: %s [--resume] [STEP...]\n\n' "$0"
-    printf '  --resume leaves out the steps that have passed on this commit, with the same uncommitted changes.\n\n'
+    printf '  --resume leaves out the steps that have passed on this commit, with the same uncommitted changes and settings.\n\n'
     for name in "${step_names[@]}"; do echo "  $name${step_needs_root[$name]:+ (needs root)}"; done
 }
 
@@ -64,9 +70,10 @@ plan_steps() {
     done
 }
 
-# A digest of the commit and of all uncommitted changes.
+# A digest of the commit, of all uncommitted changes, and of the variables that set sizes and seeds.
 tree_digest() {
     {
+        env | sed -nE '/^(LOCKSTEAD_TEST_|SOAK_MINUTES=)/p' | sort
         git rev-parse HEAD
         git diff --binary --no-ext-diff HEAD
         git ls-files -z --others --exclude-standard | xargs -0r sha256sum -- 2>&1 || true

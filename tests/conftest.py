@@ -3,12 +3,14 @@
 import os
 import random
 import resource
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support import product, tools
+from tests.support.balancers import CONFIGURATIONS
 from tests.support.cluster import STARTED_NODES, Cluster
 
 # A hundred waiters for each client are about as many connections as the usual limit of 1024.
@@ -23,6 +25,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption("--last-release", action="store_true", help="test the last release's program and clients")
     group.addoption("--program", type=Path, metavar="FILE", help="test this program, instead of building one")
     group.addoption("--install", action="store_true", help="only install the tools that the selected tests need")
+    group.addoption("--through", action="append", choices=list(CONFIGURATIONS), help="conformance: use this proxy")
+    group.addoption("--kill-leader", type=float, metavar="SECONDS", help="conformance: kill the leader this often")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -30,6 +34,8 @@ def pytest_configure(config: pytest.Config) -> None:
     for name in list(os.environ):
         if name.startswith("LOCKSTEAD_") and not name.startswith("LOCKSTEAD_TEST_"):
             del os.environ[name]
+    # Pytest would end without a teardown, and leave proxies and mounts behind.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(max(soft, OPEN_FILES), hard), hard))
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.clients.conformance.registry import LeftOut
 from tests.clients.conformance.scheduler import Run, Scheduler
-from tests.support.balancers import BALANCERS, CONFIGURATIONS
+from tests.support.balancers import BALANCERS
 from tests.support.languages import CLIENTS, TOOLS
 from tests.support.tools import Missing
 
@@ -16,16 +16,10 @@ from tests.support.tools import Missing
 ABOUT_ORDER = "in_the_order_of_arrival", "keeps_its_place", "in_turn", "after_a_minute"
 
 
-def pytest_addoption(parser: pytest.Parser) -> None:
-    group = parser.getgroup("lockstead")
-    group.addoption("--through", action="append", choices=list(CONFIGURATIONS), help="put this before the nodes")
-    group.addoption("--kill-leader", type=float, metavar="SECONDS", help="kill the leader at this interval")
-
-
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     runs = []
     for language in CLIENTS:
-        for balancer in dict.fromkeys(metafunc.config.getoption("through", None) or [None]):
+        for balancer in dict.fromkeys(metafunc.config.getoption("through") or [None]):
             run = Run(metafunc.function, language, balancer)
             marks = [pytest.mark.needs(TOOLS[language], *([BALANCERS] if balancer else []))]
             if because := why_left_out(run, metafunc.config):
@@ -37,7 +31,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def why_left_out(run: Run, config: pytest.Config) -> str | None:
     if run.balancer and run.is_disturbing:
         return "it does not go through the load balancer"
-    if config.getoption("kill_leader", None) and run.case.__name__.endswith(ABOUT_ORDER):
+    if config.getoption("kill_leader") and run.case.__name__.endswith(ABOUT_ORDER):
         return "a failover changes the order of the waiters"
     return getattr(run.case, "left_out", {}).get(run.language)
 
@@ -56,7 +50,7 @@ def scheduler(request, program, driver_command, tmp_path_factory) -> Iterator[No
         with suppress(Missing):
             commands[language] = driver_command(language)
     with Scheduler(program, commands, tmp_path_factory.mktemp("conformance")) as started:
-        started.begin([run for run in runs if run.language in commands], request.config.getoption("kill_leader", None))
+        started.begin([run for run in runs if run.language in commands], request.config.getoption("kill_leader"))
         yield
 
 

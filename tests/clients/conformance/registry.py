@@ -1,5 +1,7 @@
 """The marks of a case, and the languages that it leaves out."""
 
+import inspect
+
 
 class LeftOut(Exception):
     """The case does not apply to this run. It neither passes nor fails."""
@@ -7,6 +9,8 @@ class LeftOut(Exception):
 
 def case(function):
     """Makes a test of a function that takes a `Setting`. It shares its cluster with the other cases."""
+    if function.__code__.co_flags & (inspect.CO_COROUTINE | inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
+        raise TypeError(f"{function.__name__} must be a plain function, or its body would never run")
     function.__test__ = True
     return function
 

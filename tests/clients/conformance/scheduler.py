@@ -108,7 +108,7 @@ class Scheduler(ExitStack):
             self.attempt(run, cluster)
 
     def cancel(self, *pools: ThreadPoolExecutor) -> None:
-        """After Ctrl-C or `-x`, cases are still under way. Without their drivers they end soon."""
+        """After Ctrl-C or `-x`, cases are still under way. Without their drivers, most end at once."""
         for pool in pools:
             pool.shutdown(wait=False, cancel_futures=True)
         for setting in list(self.settings):

@@ -63,7 +63,7 @@ def test_lanes_run_side_by_side(tmp_path):
     assert Script(tmp_path, steps)() == (0, ["met"])
 
 
-def test_a_run_resumes_only_on_the_same_files(tmp_path):
+def test_a_run_resumes_only_on_the_same_files_and_settings(tmp_path, monkeypatch):
     script = Script(tmp_path, "step first note first; step second eval 'note second; test -e target/mended'")
     assert script() == (1, ["first", "second"])
     assert script("--resume") == (1, ["second"])
@@ -75,6 +75,19 @@ def test_a_run_resumes_only_on_the_same_files(tmp_path):
     for change in file.touch, script.commit, lambda: file.write_text("changed"):
         change()
         assert script("--resume") == (0, ["first", "second"])
+    monkeypatch.setenv("SOAK_MINUTES", "1234")
+    assert script("--resume") == (0, ["first", "second"])
+
+
+def test_the_callers_options_for_pytest_reach_no_step(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "some")
+    assert Script(tmp_path, "step options eval 'note ${PYTEST_ADDOPTS-none}'")() == (0, ["none"])
+
+
+def test_each_step_of_a_lane_waits_for_the_steps_that_the_lane_names(tmp_path):
+    script = Script(tmp_path, "step first true; lane side first; step second true; step third true")
+    assert script("first", "third") == (0, [])
+    assert script.output.index("CPU  first") < script.output.index("=== third")
 
 
 def test_a_step_that_hangs_is_killed_and_fails(tmp_path):
