@@ -54,8 +54,8 @@ def test_php(run_in):
 
 
 @pytest.mark.needs(PYTHON_PACKAGES)
-def test_python(run_in, tmp_path):
-    run_in("python", "pytest", "--quiet", "--basetemp", tmp_path / "tmp")
+def test_python(run_in):
+    run_in("python", "pytest", "--quiet")
 
 
 @pytest.mark.needs(RUBY)
