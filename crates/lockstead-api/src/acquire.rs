@@ -69,7 +69,7 @@ pub struct AcquireRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = QUEUED_MS_MAX))]
     pub queued_ms: Option<u64>,
-    /// You will ask again at once if this wait ends, so the leader keeps your place for 2 s. The 409 then shows only one
+    /// You will ask again at once if this wait ends, so the leader keeps your place for 5 s. The 409 then shows only one
     /// holder. Only with a `request_id`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub continued: bool,

@@ -30,6 +30,9 @@ use crate::units::LocalTime;
 const CONTINUED_WAIT_MS_MIN: u64 = 45_000;
 /// How long the position of such a request is kept for the next one, so that no other waiter passes between the two.
 const POSITION_KEPT_MS: u64 = 2_000;
+/// The same after a request that says `continued`. Its client surely asks again, but its event loop may be blocked for a
+/// few seconds first.
+const POSITION_KEPT_AFTER_POLL_MS: u64 = 5_000;
 /// The most positions that are kept, each counted once per lock. They have no request, so no waiting room bounds them.
 const KEPT_PLACES_MAX: u64 = 65_536;
 
@@ -171,7 +174,8 @@ impl Waiter {
     pub(super) fn kept_from(&self, now: LocalTime) -> Option<Self> {
         let Acquire { request_id, continued, wait_ms, .. } = &self.acquire;
         let is_continued = request_id.is_some() && (*continued || *wait_ms >= CONTINUED_WAIT_MS_MIN);
-        let kept_until = Some(now.plus_ms(POSITION_KEPT_MS));
+        let kept_ms = if *continued { POSITION_KEPT_AFTER_POLL_MS } else { POSITION_KEPT_MS };
+        let kept_until = Some(now.plus_ms(kept_ms));
         (is_continued && self.requests.len() == 1).then(|| Self { requests: Vec::new(), kept_until, ..self.clone() })
     }
 

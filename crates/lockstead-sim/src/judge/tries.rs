@@ -52,7 +52,7 @@ impl Try {
 
     /// How long its place may be kept after its end, in true time.
     pub(super) fn kept_ms(&self) -> u64 {
-        if self.acquire.continued { 2_030 } else { 0 }
+        if self.acquire.continued { 5_075 } else { 0 }
     }
 
     /// Whether it may have been a waiter at some moment since this one. Even a try without a wait can be, for one round.

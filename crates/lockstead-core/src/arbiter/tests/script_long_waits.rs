@@ -89,6 +89,19 @@ fn no_reader_passes_a_writer_between_its_polls_and_no_poll_moves_it() {
 }
 
 #[test]
+fn the_place_of_a_poll_is_kept_for_five_seconds() {
+    let mut script = at_level_4();
+    for line in ["1 acquire - K shared ttl=9000", "2 acquire - K wait=500 rid=R continued", "go", "time 500", "go"] {
+        script.run(line);
+    }
+    script.run("3 acquire - K shared wait=8000");
+    script.run("time 5499");
+    assert_eq!(settle(&mut script).0, []);
+    script.run("time 5500");
+    assert!(matches!(settle(&mut script).0[..], [Outcome::Granted(_)]));
+}
+
+#[test]
 fn the_latest_period_goes_first_also_between_its_polls() {
     let mut script = at_level_4();
     for line in ["1 acquire - K", "2 acquire - K period=1 wait=900", "3 acquire - K period=2 rid=R continued", "go"] {
