@@ -18,10 +18,15 @@ func (a acquisition) request() request {
 
 // acquire takes a lock, and also returns until when to count on it. It returns no token that a late release could end.
 func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
+	if b.wait > 0 {
+		if key := body.waitKey(); c.waiters.enter(ctx, key, b) {
+			defer c.waiters.leave(key)
+		}
+	}
 	for {
 		granted, deadline, err := c.obtain(ctx, body, b)
 		if err != nil || body.Owner == nil {
-			return granted, deadline, err
+			return granted, deadline, explainTTL(err, body.givenTTL)
 		}
 		release, isLate := processLateReleases.find(body.names(), granted.Token)
 		if !isLate {
@@ -44,6 +49,7 @@ func (c *Client) obtain(ctx context.Context, body acquisition, b budget) (grant,
 		return grant{}, 0, err
 	}
 	defer ticket.close()
+	b.timeout += ticket.extraTime
 	body.Metadata = metadata(body.Labels)
 	hasWaited := false
 	// Both checks come right before a request, because a new client doesn't know its cluster earlier.
@@ -68,6 +74,7 @@ func (c *Client) obtain(ctx context.Context, body acquisition, b budget) (grant,
 		t.onAnswer, t.onTrouble = ticket.noteAnswer, c.admission.noteTrouble
 		// A free lock then needs no connection of its own, and its acquire keeps its place until the answer.
 		t.triesFirst = ticket.isBusy
+		t.isInCrowd = ticket.isBusy
 		won, err := t.run(ctx)
 		var late *try
 		if err == nil {

@@ -5,69 +5,18 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	limitMin   = 16
-	limitFirst = 64
-	limitMax   = 2048
-	// limitStep is what one quick answer adds to the limit, which so grows by a quarter in each round trip.
-	limitStep = 0.25
-	// delayMin is how much longer than the quickest one an answer may always take without counting as slow.
-	delayMin = 100 * time.Millisecond
-	// forgetting is how many times slower than the clock the quickest time rises, so that a longer route becomes normal.
-	forgetting = 50
-	// forgottenMax is where that rise ends. Otherwise a lasting overload would become normal too.
-	forgottenMax = 500 * time.Millisecond
-	// commitsPerAnswer is how many commits an answer may take in addition. On a slow disk an acquire waits for a free
-	// request, for the commit before its own, and for that, however few are under way.
-	commitsPerAnswer = 3
-	// commitMax is the longest commit that is allowed for. A repeated grant looks like a longer one.
-	commitMax = 400 * time.Millisecond
 	// quietAcquiresMax is how many acquires a client may have open without being busy.
 	quietAcquiresMax = 8
 	// hopelessStay is how long a caller is kept that would get no place in time, so that a loop of retries doesn't spin.
 	hopelessStay = 10 * time.Millisecond
+	// farFrom is the time of an answer from which the link, or the disk, counts as slow.
+	farFrom = 10 * time.Millisecond
 )
-
-// limit is how many acquires a client may have under way. Like TCP's congestion window, it grows while answers are quick,
-// and is halved when they are slow.
-type limit struct {
-	size       float64
-	quickest   time.Duration // of the recent answers
-	answeredAt time.Duration // of the last one; 0 before the first
-	halvedAt   time.Duration
-	commit     time.Duration // of the last grant
-}
-
-// noteGrant takes in how long a commit takes: that much of the TTL is gone when the node responds.
-func (l *limit) noteGrant(granted lease) {
-	l.commit = min(max(time.Duration(*granted.TTL-*granted.ExpiresIn)*time.Millisecond, 0), commitMax)
-}
-
-// noteAnswer adapts the limit to an acquire that began at began, and was answered at the moment at. The limit grows beyond
-// its first size only while it keeps callers back, since only then do the answers show that the cluster can take so much.
-func (l *limit) noteAnswer(began, at time.Duration, keepsBack bool) {
-	if took := at - began; l.answeredAt == 0 || took <= l.quickest {
-		l.quickest = took
-	} else {
-		l.quickest = max(l.quickest, min(took, l.quickest+(at-l.answeredAt)/forgetting, forgottenMax))
-	}
-	l.answeredAt = at
-	if !l.halveIfSlow(began, at) && (keepsBack || l.size < limitFirst) {
-		l.size = min(l.size+limitStep, limitMax)
-	}
-}
-
-// halveIfSlow says whether an acquire was slow. All that were under way together halve the limit only once.
-func (l *limit) halveIfSlow(began, at time.Duration) bool {
-	isSlow := at-began > l.quickest+max(delayMin, l.quickest/2)+commitsPerAnswer*l.commit
-	if isSlow && began >= l.halvedAt {
-		l.size, l.halvedAt = max(l.size/2, limitMin), at
-	}
-	return isSlow
-}
 
 // admission keeps a client's acquires within its limit. The others queue here, in order, where they cost the cluster nothing.
 //
@@ -75,64 +24,100 @@ func (l *limit) halveIfSlow(began, at time.Duration) bool {
 type admission struct {
 	mu      sync.Mutex
 	limit   limit
+	lag     lagMeter // It runs while callers are queued.
 	pace    pace
+	ownPace pace      // by a clock that stands still while the program is blocked
 	taken   int       // places
 	open    int       // acquires: those that are queued here, have a place, or wait at a node
 	queue   list.List // of chan struct{}, which is closed when its caller gets a place
 	trouble string    // the latest of an acquire since the last answer
+
+	isFar atomic.Bool // Even the quickest answer has taken farFrom.
 }
 
 // ticket is an acquire that was admitted. One goroutine owns it.
 type ticket struct {
-	admission *admission
-	began     time.Duration
-	hasPlace  bool
-	isBusy    bool // The client had many acquires open.
+	admission     *admission
+	began         time.Duration
+	blockedBefore time.Duration // what the lag meter showed at began
+	extraTime     time.Duration // for how long the program was blocked while the caller was queued
+	hasPlace      bool
+	isBusy        bool // The client had many acquires open.
 }
 
 // enter waits for a place. It gives up while the caller still has some time, because a place would be wasted on a caller
 // that leaves before the answer. It gives up at once if the queue is too long for that time, because the garbage collector
 // would otherwise spend the program's CPU on the stacks of callers that wait in vain. The ticket must be closed.
+//
+// The budget doesn't run while the program is blocked. The deadline of the context does.
 func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
 	a.mu.Lock()
-	if a.queue.Len() == 0 {
+	if ahead := a.queue.Len(); ahead == 0 {
 		a.pace = pace{}
-	} else if stay := timeToQueue(ctx, b.wait+b.timeout); a.pace.isHopeless(a.queue.Len(), stay) {
+		a.ownPace = pace{}
+	} else if stay := stayByContext(ctx); a.pace.isHopeless(ahead, stay) || a.ownPace.isHopeless(ahead, stayByBudget(b)) {
 		trouble := a.trouble
 		a.mu.Unlock()
 		time.Sleep(min(stay, hopelessStay))
 		return nil, unsent(ctx, trouble)
 	}
+	defer a.mu.Unlock()
 	a.open++
 	t := &ticket{admission: a, hasPlace: true, isBusy: a.open > quietAcquiresMax}
+	blockedAtArrival := a.lag.blocked()
 	if a.taken < int(a.limit.size) {
 		a.taken++
-		a.mu.Unlock()
-		t.began = now()
-		return t, nil
+	} else if !a.awaitPlace(ctx, b) {
+		a.open--
+		return nil, unsent(ctx, a.trouble)
 	}
+	t.began = now()
+	t.blockedBefore = a.lag.blocked()
+	t.extraTime = t.blockedBefore - blockedAtArrival
+	return t, nil
+}
+
+// awaitPlace queues, and says whether the caller has got a place. It needs the mutex, and unlocks it while it waits.
+func (a *admission) awaitPlace(ctx context.Context, b budget) bool {
 	admitted := make(chan struct{})
 	queued := a.queue.PushBack(admitted)
-	a.mu.Unlock()
+	a.lag.run(&a.mu, func() bool { return a.queue.Len() > 0 })
+	arrived := now()
+	contextStay := stayByContext(ctx)
+	budgetStay := stayByBudget(b) - a.lag.blocked()
+	for {
+		left := min(contextStay, budgetStay+a.lag.blocked()) - (now() - arrived)
+		if left <= 0 || ctx.Err() != nil {
+			a.queue.Remove(queued)
+			return false
+		}
+		a.mu.Unlock()
+		awaitTurn(ctx, admitted, max(left, lagTick))
+		a.mu.Lock()
+		if isClosed(admitted) {
+			return true
+		}
+	}
+}
 
-	timer := time.NewTimer(timeToQueue(ctx, b.end()-now()))
+// awaitTurn returns when the channel is closed, the context ends, or the time is over.
+func awaitTurn(ctx context.Context, turn <-chan struct{}, within time.Duration) {
+	timer := time.NewTimer(within)
 	defer timer.Stop()
 	select {
-	case <-admitted:
+	case <-turn:
 	case <-ctx.Done():
 	case <-timer.C:
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
+}
+
+func isClosed(turn <-chan struct{}) bool {
 	select {
-	case <-admitted:
-		t.began = now()
-		return t, nil
+	case <-turn:
+		return true
 	default:
+		return false
 	}
-	a.queue.Remove(queued)
-	a.open--
-	return nil, unsent(ctx, a.trouble)
 }
 
 func unsent(ctx context.Context, trouble string) error {
@@ -143,13 +128,19 @@ func unsent(ctx context.Context, trouble string) error {
 		"not kept up with the earlier acquires of this client" + ifAny(" (%s)", trouble)}
 }
 
-// timeToQueue is the caller's time but for a second, or half of it if that is more. A call may always outlast its budget
-// by its last try, so even the shortest budget counts as two seconds.
-func timeToQueue(ctx context.Context, left time.Duration) time.Duration {
-	left = max(left, 2*time.Second)
-	if deadline, has := ctx.Deadline(); has {
-		left = min(left, time.Until(deadline))
+// stayByBudget is how long a caller may queue: all its time but for a second. A call may always outlast its budget by its
+// last try, so even the shortest budget gives a second.
+func stayByBudget(b budget) time.Duration {
+	return max(b.end()-now()-time.Second, time.Second)
+}
+
+// stayByContext is the time until the deadline but for a second, or half of it if that is more.
+func stayByContext(ctx context.Context) time.Duration {
+	deadline, has := ctx.Deadline()
+	if !has {
+		return Forever
 	}
+	left := time.Until(deadline)
 	return left - min(time.Second, left/2)
 }
 
@@ -167,8 +158,11 @@ func (t *ticket) noteAnswer(answered answer) {
 			a.limit.noteGrant(granted.lease)
 		}
 		at := now()
-		a.limit.noteAnswer(t.began, at, a.queue.Len() > 0)
+		blocked := a.lag.blocked()
+		a.limit.noteAnswer(t.began, at, blocked-t.blockedBefore, a.queue.Len() > 0)
+		a.isFar.Store(a.limit.quickest >= farFrom)
 		a.pace.noteAnswer(at, a.limit.size)
+		a.ownPace.noteAnswer(at-blocked, a.limit.size)
 		a.trouble = ""
 	})
 }
@@ -177,7 +171,7 @@ func (t *ticket) noteAnswer(answered answer) {
 func (t *ticket) beginWait() { t.leave(func(*admission) {}) }
 
 func (t *ticket) close() {
-	t.leave(func(a *admission) { a.limit.halveIfSlow(t.began, now()) })
+	t.leave(func(a *admission) { a.limit.halveIfSlow(t.began, now(), a.lag.blocked()-t.blockedBefore) })
 	t.admission.mu.Lock()
 	defer t.admission.mu.Unlock()
 	t.admission.open--

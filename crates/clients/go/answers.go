@@ -150,9 +150,9 @@ func decodeError(status int, text []byte) *Error {
 		refused.Kind, refused.LastSuccess = ErrHeld, body.Error.LastSuccess
 		refused.Period, refused.NextPeriod = body.Error.Period, body.Error.NextPeriod
 		refused.otherSchedule, refused.late = body.Error.OtherSchedule, time.Duration(body.Error.LateMS)*time.Millisecond
-		if pause := body.Error.Paused; pause != nil {
-			refused.Paused = cmp.Or(pause.Reason, "no reason was given")
-		}
+	}
+	if pause := body.Error.Paused; pause != nil && refused.Kind == ErrHeld {
+		refused.Paused = cmp.Or(pause.Reason, "no reason was given")
 	}
 	return refused
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 )
 
 // payload is the body of a request. Acquires, renewals and releases are encoded by hand, because reflection would take
@@ -60,9 +61,11 @@ type acquisition struct {
 	UnlessDone bool
 	Wait       int64
 	Continued  bool   // The caller asks again at once if the wait ends.
-	Queued     int64  // how long it has waited already, which keeps its place in the queue
 	RequestID  string // The same request again gets the same grant.
 	due        *due   // nil without a schedule
+
+	givenTTL time.Duration // before it was rounded, for messages
+	since    time.Duration // when the call began, on the clock of now; the time since then keeps its place in the queue
 }
 
 // names returns a new slice of all names.
@@ -71,6 +74,14 @@ func (a *acquisition) names() []string {
 		return slices.Clone(a.AnyOf)
 	}
 	return append([]string{a.Name}, a.Also...)
+}
+
+// queuedMS is read when the request is sent, since it may wait for a batch or a connection before that.
+func (a *acquisition) queuedMS() int64 {
+	if a.since == 0 {
+		return 0
+	}
+	return (now() - a.since).Milliseconds()
 }
 
 // appendNames begins a body.
@@ -101,7 +112,7 @@ func (a *acquisition) appendJSON(text []byte) []byte {
 	if a.Continued {
 		text = append(text, `,"continued":true`...)
 	}
-	text = strconv.AppendInt(append(text, `,"queued_ms":`...), a.Queued, 10)
+	text = strconv.AppendInt(append(text, `,"queued_ms":`...), a.queuedMS(), 10)
 	text = appendString(append(text, `,"request_id":`...), a.RequestID)
 	if a.due != nil {
 		text = a.due.appendFields(text)

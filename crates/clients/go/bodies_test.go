@@ -74,9 +74,9 @@ func TestAcquireIsEncodedAsByEncodingJSON(t *testing.T) {
 		a := acquisition{Name: d.text(), Also: oneOf(d, nil, []string{d.text()}, []string{d.text(), d.text()}), Mode: d.text(),
 			Limit: int(d.number()), Permits: int(d.number()), Owner: oneOf(d, nil, &owner), TTL: d.number(), Delay: d.number(),
 			Metadata: oneOf(d, "", metadata(map[string]string{d.text(): d.text()})), UnlessDone: oneOf(d, true, false),
-			Wait: d.number(), Queued: d.number(), RequestID: d.text()}
+			Wait: d.number(), RequestID: d.text()}
 		fields := acquisitionFields{&a.Name, nil, a.Mode, a.Limit, a.Permits, a.Owner, a.TTL, a.Delay, []byte(a.Metadata),
-			a.UnlessDone, a.Wait, a.Queued, a.RequestID, "", "", "", ""}
+			a.UnlessDone, a.Wait, 0, a.RequestID, "", "", "", ""}
 		if oneOf(d, true, false) {
 			fields.Schedule, fields.Zone, fields.ZoneRule, fields.At = d.text(), d.text(), d.text(), d.text()
 			a.due = &due{timetable: timetable{fields.Schedule, zone{fields.Zone, fields.ZoneRule}}, at: fields.At}

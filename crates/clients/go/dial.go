@@ -12,23 +12,28 @@ import (
 // headStart is how long an IP address may stay silent before the next one is tried beside it, as in RFC 8305.
 const headStart = 250 * time.Millisecond
 
+type dialer struct {
+	names   *hostNames
+	sockets *net.Dialer
+}
+
 // dial connects to the first IP address of a host that answers. A net.Dialer tries those of one family in turn, and
 // gives a silent one more time than a call has.
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (d dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeMax)
 	defer cancel()
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
-	untried, err := net.DefaultResolver.LookupHost(ctx, host)
+	untried, err := d.names.addressesOf(ctx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
 
 	connected, failed := make(chan net.Conn), make(chan error, len(untried))
 	connect := func(ip string) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(ip, port))
+		conn, err := d.sockets.DialContext(ctx, network, net.JoinHostPort(ip, port))
 		if err != nil {
 			failed <- err
 			return

@@ -29,7 +29,9 @@ func Example() {
 	err := onceANight.Run(ctx, "jobs/nightly", lockstead.Options{Wait: 2 * time.Hour}, func(ctx context.Context, _ *lockstead.Lock) error {
 		return makeReport(ctx)
 	})
-	if errors.Is(err, lockstead.ErrHeld) {
+	var refusal *lockstead.Error
+	isPaused := errors.As(err, &refusal) && refusal.Paused != ""
+	if errors.Is(err, lockstead.ErrAlreadyDone) || errors.Is(err, lockstead.ErrHeld) && !isPaused {
 		return // Another machine has done it, or is still doing it.
 	}
 	if err != nil {

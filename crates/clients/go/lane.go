@@ -3,6 +3,7 @@ package lockstead
 import (
 	"context"
 	"fmt"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,10 @@ const (
 	yieldsMax = 16
 	// requestsMax is how many requests with acquires and releases may be open at a node that takes batches.
 	requestsMax = 8
+	// On a long link, the wait for a free request would cost a good part of a round trip. So farRequestsMax may be open
+	// there, while at most farTriesMax tries are under way. More tries mean load, which needs larger batches.
+	farRequestsMax = 32
+	farTriesMax    = 64
 	// scoutLead is how much later than a single request batches may be answered, as at the end of a pause.
 	scoutLead = 500 * time.Millisecond
 )
@@ -78,7 +83,7 @@ func (c *Client) update(l *lane, change func(*lane)) {
 		case l.isSilent && !l.hasScout:
 			l.hasScout = true
 			go c.sendScout(l, l.pop())
-		case l.isGathering || !l.hasRoom(takesBatches):
+		case l.isGathering || l.requests >= c.requestsAllowed(l, takesBatches):
 			return
 		case l.underWay == 1 || !takesBatches:
 			l.requests++
@@ -98,9 +103,17 @@ func (l *lane) takesBatches(n *node) bool {
 	return !isWithin(n.history().batchFailedAt, batchPause)
 }
 
-// hasRoom allows a node without batches as many requests as one batch has operations.
-func (l *lane) hasRoom(takesBatches bool) bool {
-	return l.isOfRenewals || l.requests < requestsMax || !takesBatches && l.requests < batchOperationsMax
+// requestsAllowed is how many requests a lane may have open now.
+func (c *Client) requestsAllowed(l *lane, takesBatches bool) int {
+	switch {
+	case l.isOfRenewals:
+		return math.MaxInt
+	case !takesBatches:
+		return batchOperationsMax
+	case c.admission.isFar.Load() && l.underWay <= farTriesMax && !l.isSilent:
+		return farRequestsMax
+	}
+	return requestsMax
 }
 
 func (l *lane) pop() *try {

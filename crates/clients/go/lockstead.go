@@ -45,9 +45,11 @@ type Client struct {
 	longestKeep atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
 	renewer     *renewer
 	admission   admission
+	waiters     waiters
 	chores      chores
 	freeInboxes sync.Pool // not of the process, since a channel must not leave a bubble of testing/synctest
 
+	borrowedAt    atomic.Int64 // when a waiter borrowed a connection, on the clock of now; 0 once it is back
 	refusedPollAt atomic.Int64 // when the cluster last did so, on the clock of now
 }
 
@@ -116,14 +118,14 @@ func New(endpoints string, options ...Option) (*Client, error) {
 // Acquire takes a lock and returns its token, a secret. If somebody else has the lock until the wait is over, the error is
 // [ErrHeld]. The lock ends after ttl unless you renew it; 0 means 30 s.
 func (c *Client) Acquire(ctx context.Context, name string, ttl, wait time.Duration) (token string, err error) {
-	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl)}, c.budget(wait))
+	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl}, c.budget(wait))
 	return granted.Token, err
 }
 
 // AcquireAs renews the lock if this owner has it, and takes it if it is free. Otherwise the error is [ErrHeld]. Two programs
 // with the same owner both get the lock.
 func (c *Client) AcquireAs(ctx context.Context, name, owner string, ttl time.Duration) (token string, err error) {
-	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl), Owner: &owner}, c.budget(0))
+	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl, Owner: &owner}, c.budget(0))
 	return granted.Token, err
 }
 
@@ -132,7 +134,7 @@ func (c *Client) Renew(ctx context.Context, name, token string, ttl time.Duratio
 	t := c.tries(renewRequest(byToken{name: name, token: token, ttlMS: milliseconds(ttl)}), c.budget(0))
 	t.mayCombine = true
 	_, err := t.call(ctx)
-	return err
+	return explainTTL(err, ttl)
 }
 
 // Release frees the lock. If ctx has ended, it still tries for about half a second, or longer on a slow link. So a
@@ -265,7 +267,7 @@ func (c *Client) Break(ctx context.Context, name string, fence uint64, reason st
 
 // The kinds of errors, for [errors.Is]. For the details, use [errors.As] with an [*Error].
 var (
-	// ErrHeld means that somebody else has the lock, or waits for it.
+	// ErrHeld means that somebody else has the lock or waits for it, or that it is paused: see Error.Paused.
 	ErrHeld = errors.New("lockstead: somebody else has the lock")
 	// ErrAlreadyDone means that this period of a scheduled job, or a later one, has succeeded, or that the job is paused:
 	// see Error.Paused. Such an error is also [ErrHeld], which is its Kind.
@@ -297,13 +299,14 @@ type Error struct {
 	HolderPeriod time.Time // ErrHeld, with a schedule: the period that the holder runs; zero if it runs none
 	NextPeriod   time.Time // ErrAlreadyDone: when the period after Period begins
 	LastSuccess  *JobRun   // ErrAlreadyDone: who ran the job, and when; nil if it is paused
-	Paused       string    // ErrAlreadyDone: why the job is paused; empty if it is not
+	Paused       string    // ErrHeld: why an operator has paused the lock or the job; empty if neither is paused
 
 	otherSchedule string        // ErrAlreadyDone: the expression in the job's record, if it differs
 	late          time.Duration // ErrAlreadyDone: how far into Period the request was
 	retryAfter    time.Duration // ErrUnavailable: for how long an overloaded node asks to be left alone
 	unsure        bool          // ErrUnavailable: the request may have taken effect all the same
 	stranger      bool          // ErrUnavailable: what answers there is no node
+	isLocal       bool          // ErrUnavailable: this process lacks file descriptors, which says nothing about the node
 	misconfigured bool          // ErrUnavailable: the scheme is wrong, or the certificate is not trusted
 	field         string        // ErrRefused: the field of the request that is wrong
 	allowed       string        // ErrRefused: what the field may be, in the words of the node
@@ -326,4 +329,15 @@ func argumentError(format string, values ...any) error {
 // milliseconds rounds up: somebody who wrote 30 and meant 30*time.Second is refused, and doesn't get the default.
 func milliseconds(d time.Duration) int64 {
 	return int64(math.Ceil(float64(d) / float64(time.Millisecond)))
+}
+
+// explainTTL adds the likely cause to the refusal of a tiny TTL.
+func explainTTL(err error, ttl time.Duration) error {
+	if err == nil || ttl <= 0 || ttl >= time.Millisecond {
+		return err
+	}
+	if refused := new(Error); errors.As(err, &refused) && refused.Code == "invalid_ttl" {
+		refused.Message += fmt.Sprintf(". A time.Duration of %[1]d is %[1]d ns: for seconds, write %[1]d*time.Second", int64(ttl))
+	}
+	return err
 }

@@ -260,3 +260,14 @@ func TestNothingStaysInTheRegistry(t *testing.T) {
 		}
 	}
 }
+
+func TestATTLWithoutAUnitIsExplained(t *testing.T) {
+	client, _ := oneNode(t, func(asked) (int, string) { return 400, `{"error":{"code":"invalid_ttl","message":"no"}}` })
+	_, ofLock := client.Lock(t.Context(), "a", Options{TTL: 30})
+	_, ofAcquire := client.Acquire(t.Context(), "a", 30, 0)
+	for _, err := range []error{ofLock, ofAcquire, client.Renew(t.Context(), "a", "t", 30)} {
+		if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "30 ns") {
+			t.Error(err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package lockstead
 import (
 	"cmp"
 	"crypto/tls"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -18,6 +19,7 @@ const (
 // nodes is the list of addresses that a client may ask. All calls share it, so a node that hangs delays only the first.
 type nodes struct {
 	given        []*node
+	names        *hostNames
 	tls          *tls.Config
 	followsHints bool // whether to ask the leader at an address that was not given
 
@@ -30,6 +32,8 @@ type node struct {
 	address   string
 	isHint    bool // Only an answer has named it. From this machine it may lead anywhere.
 	transport *http.Transport
+	// The waiters of a busy client have connections of their own, so that they take none away from renewals.
+	crowdTransport *http.Transport
 
 	acquiresAndReleases lane
 	renewals            lane // apart, so that no acquire holds up a renewal
@@ -51,7 +55,7 @@ type health struct {
 
 func newNodes(addresses []string, config *tls.Config) *nodes {
 	// Only an own CA vouches for any node, since everybody gets a certificate from the others.
-	all := &nodes{tls: config, followsHints: !isHTTPS(addresses[0]) || config != nil}
+	all := &nodes{names: newHostNames(addresses), tls: config, followsHints: !isHTTPS(addresses[0]) || config != nil}
 	for _, address := range addresses {
 		all.given = append(all.given, all.newNode(address))
 	}
@@ -59,13 +63,16 @@ func newNodes(addresses []string, config *tls.Config) *nodes {
 }
 
 func (all *nodes) newNode(address string) *node {
-	return &node{address: address, transport: all.newTransport(), renewals: lane{isOfRenewals: true}}
+	n := &node{address: address, transport: all.newTransport(), renewals: lane{isOfRenewals: true}}
+	n.crowdTransport = all.newTransport()
+	n.crowdTransport.DialContext = dialer{all.names, &net.Dialer{Control: spareLastDescriptors}}.dial
+	return n
 }
 
 // newTransport returns a pool of HTTP/1.1 connections. Closing one of those withdraws its request.
 func (all *nodes) newTransport() *http.Transport {
 	return &http.Transport{
-		DialContext:            dial,
+		DialContext:            dialer{all.names, new(net.Dialer)}.dial,
 		TLSClientConfig:        all.tls,
 		TLSHandshakeTimeout:    connectTimeMax,
 		IdleConnTimeout:        idleTimeMax,
@@ -92,6 +99,16 @@ func (all *nodes) learnLeader(header string) {
 		all.leader = all.newNode(address)
 		all.leader.isHint = true
 	default: // Nodes don't know whether a proxy before them speaks TLS: never go on without it.
+		all.leader = nil
+	}
+}
+
+// passOver puts a node last. It counts as the leader again only once a response says so, however late the next call comes.
+func (all *nodes) passOver(n *node) {
+	n.note(func(h *health) { h.failedAt = now() })
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.leader == n && !n.isHint {
 		all.leader = nil
 	}
 }
@@ -202,8 +219,13 @@ func (n *node) answerTime() time.Duration {
 func (n *node) avoid(begun time.Duration) {
 	n.note(func(h *health) { h.failedAt, h.verifiedAt = now(), 0 })
 	if n.history().heardAt < begun {
-		n.transport.CloseIdleConnections()
+		n.closeIdle()
 	}
+}
+
+func (n *node) closeIdle() {
+	n.transport.CloseIdleConnections()
+	n.crowdTransport.CloseIdleConnections()
 }
 
 // isWithin says whether a moment is less than length ago.

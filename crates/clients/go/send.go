@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -52,7 +53,8 @@ type exchange struct {
 	key  string
 	wait time.Duration // how long the node may hold the request in the queue of a lock
 
-	batch *batch // that it carries in place of a body, or nil
+	isInCrowd bool   // It waits, and many other acquires are open.
+	batch     *batch // that it carries in place of a body, or nil
 
 	isConnected atomic.Bool // The request may have arrived. This field may be read while the exchange goes on.
 
@@ -109,10 +111,15 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 	} else if x.body != nil {
 		method, content = http.MethodPost, x.body.appendJSON(make([]byte, 0, usualBodyBytes))
 	}
+	if x.wait > 0 {
+		content = append(content, "        "...) // room for a longer queued_ms
+	}
 	var isReused, hasBegun atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(connection httptrace.GotConnInfo) {
-			writers.Add(1)
+			if writers.Add(1) == 1 && x.wait > 0 { // The time to connect must not cost a waiter its place.
+				copy(content, x.body.appendJSON(make([]byte, 0, len(content))))
+			}
 			x.isConnected.Store(true)
 			for _, m := range members {
 				m.isConnected.Store(true)
@@ -135,11 +142,16 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 			asked.Header.Set("Authorization", "Bearer "+x.key)
 		}
 	}
+	transport := x.node.transport
+	if x.isInCrowd {
+		transport = x.node.crowdTransport
+	}
+	c.nodes.names.refresh()
 	x.sent = now()
-	response, err := x.node.transport.RoundTrip(asked)
+	response, err := transport.RoundTrip(asked)
 	if err != nil {
 		if x.isStale = isReused.Load() && !hasBegun.Load() && ctx.Err() == nil; x.isStale {
-			x.node.transport.CloseIdleConnections()
+			transport.CloseIdleConnections()
 		}
 		return nil, nil, err
 	}
@@ -204,7 +216,7 @@ func strangerError(status int, said *Error) *Error {
 
 // connectionError describes an exchange that has brought no whole response.
 func connectionError(err error) *Error {
-	failed := &Error{Kind: ErrUnavailable, Message: quote(err.Error())}
+	failed := &Error{Kind: ErrUnavailable, Message: quote(err.Error()), isLocal: errors.Is(err, syscall.EMFILE)}
 	var advice string
 	switch isMalformed := strings.Contains(err.Error(), "malformed HTTP"); {
 	case errors.As(err, new(*tls.CertificateVerificationError)):

@@ -91,6 +91,7 @@ func (t Terms) acquisition(name string, options Options) (acquisition, error) {
 	body := acquisition{Name: name, Also: t.Also, Limit: t.Limit, Permits: t.Permits, due: due}
 	body.Labels, body.UnlessDone = options.Labels, options.UnlessDone
 	body.TTL, body.Delay = milliseconds(options.TTL), milliseconds(options.Delay)
+	body.givenTTL = options.TTL
 	if options.Owner != "" {
 		body.Owner = &options.Owner
 	}

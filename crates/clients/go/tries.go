@@ -48,6 +48,7 @@ type tries struct {
 	hasLock    bool               // The caller holds a lock, so it goes on whatever answers.
 	mayCombine bool               // Copies without a wait may go in batches. Of a renewal, only the first one does.
 	triesFirst bool               // Copies of an acquire don't wait until one has found the lock held.
+	isInCrowd  bool               // Many other acquires are open.
 	onAnswer   func(answer)       // if not nil, it is called when a copy of an acquire is granted, or finds the lock held
 	onTrouble  func(string)       // if not nil, it gets the report after each try that fails or is slow
 	onAcquire  func(*acquisition) // if not nil, it may change each copy of an acquire before that is sent
@@ -57,6 +58,7 @@ type tries struct {
 	newest     *try          // nil before the first one
 	quietUntil time.Duration // no try starts before this
 	abandoned  map[*node]int // how many waiting requests were abandoned at each; nil before the first
+	starvedAt  time.Duration // since when its waiting copies get no file descriptor, or 0
 	badKeys    []string
 	hasPlace   bool // the leader keeps a place in the queue for the next copy
 	unsure     bool // a try that decided nothing may have taken effect all the same
@@ -119,7 +121,20 @@ func (t *tries) run(ctx context.Context) (*try, error) {
 		}
 		return ended, nil
 	}
+	if !t.hasLock { // A guard that ends in the middle of a renewal says nothing about the node.
+		t.passOverSilentNodes()
+	}
 	return nil, fmt.Errorf("lockstead: %w%s", ctx.Err(), ifAny(" (%s)", t.report()))
+}
+
+// passOverSilentNodes lets the next call start elsewhere, because callers may always leave before a try counts as slow.
+// The silence of a wait says nothing. If its node hangs, the cancel that follows finds that out.
+func (t *tries) passOverSilentNodes() {
+	for _, open := range t.open {
+		if (open.wait == 0 || !open.isConnected.Load()) && open.node.history().heardAt < open.started {
+			t.client.nodes.passOver(open.node)
+		}
+	}
 }
 
 // advance starts the tries that are due. It returns when to call it again, or false if the call has failed.
@@ -241,7 +256,8 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	} else if asked, ok := t.body.(*acquisition); ok {
 		body, waited := *asked, x.started-t.start
 		t.planWait(x, &body, max(t.wait-waited, 0))
-		body.Queued = waited.Milliseconds()
+		body.since = t.start
+		x.isInCrowd = t.isInCrowd && x.wait > 0 && !x.isBorrowing
 		if t.onAcquire != nil {
 			t.onAcquire(&body)
 		}
@@ -280,6 +296,7 @@ func (c *Client) sendAlone(x *try) {
 // settle takes in a try that has ended, and says whether it decides the call.
 func (t *tries) settle(ctx context.Context, x *try) bool {
 	t.remove(x)
+	t.noteConnection(x)
 	if x == t.newest {
 		t.quietUntil = 0
 	}
@@ -366,7 +383,9 @@ func (t *tries) decides(x *try) bool {
 
 // noteTrouble records that a try has failed, or is slow.
 func (t *tries) noteTrouble(x *try, trouble *Error) {
-	x.node.avoid(x.started)
+	if !trouble.isLocal {
+		x.node.avoid(x.started)
+	}
 	v := t.visit(x.node)
 	if v.trouble = trouble; trouble.Kind == nil { // It is only slow.
 		v.patience = min(2*v.patience, grace)

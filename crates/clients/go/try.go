@@ -15,6 +15,7 @@ type try struct {
 	isSlow      bool
 	isRepeated  bool // It replaces a try on a stale connection.
 	isClosed    bool
+	isBorrowing bool            // See mayBorrow.
 	hasMoreWait bool            // The caller waits for longer than this request.
 	isContinued bool            // It says so to the node.
 	lane        *lane           // that counts it until it is received, or nil

@@ -1,6 +1,7 @@
 package lockstead
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -14,6 +15,8 @@ const (
 	olderWaitMax = 50 * time.Second
 	// olderFor is how long a cluster that has refused a poll counts as older. It may be upgraded.
 	olderFor = time.Minute
+	// briefPoll is the wait of a request that borrows a connection.
+	briefPoll = 5 * time.Millisecond
 )
 
 var errAbandoned = errors.New("it stopped answering while the request waited")
@@ -23,6 +26,8 @@ func (t *tries) planWait(x *try, body *acquisition, left time.Duration) {
 	polls, longest := !isWithin(time.Duration(t.client.refusedPollAt.Load()), olderFor), olderWaitMax
 	if t.triesFirst {
 		longest = 0
+	} else if x.isBorrowing = t.mayBorrow(); x.isBorrowing {
+		longest = briefPoll
 	} else if polls {
 		longest = pollMax
 	}
@@ -30,6 +35,28 @@ func (t *tries) planWait(x *try, body *acquisition, left time.Duration) {
 	x.wait, x.hasMoreWait = min(left, longest), left > longest
 	x.isContinued = polls && x.hasMoreWait
 	body.Wait, body.Continued = x.wait.Milliseconds(), x.isContinued
+}
+
+// mayBorrow says whether a waiter that gets no file descriptor may ask briefly on an ordinary connection. Its lock could
+// otherwise lie free for ever. One waiter does so at a time, or one per second while no answer comes.
+func (t *tries) mayBorrow() bool {
+	last := t.client.borrowedAt.Load()
+	if t.starvedAt == 0 || isWithin(t.starvedAt, time.Second) || isWithin(time.Duration(last), time.Second) {
+		return false
+	}
+	return t.client.borrowedAt.CompareAndSwap(last, int64(now()))
+}
+
+// noteConnection takes in whether a try that has ended got a file descriptor.
+func (t *tries) noteConnection(x *try) {
+	if x.isBorrowing {
+		t.client.borrowedAt.Store(0)
+	}
+	if x.isInCrowd && x.err != nil && x.err.isLocal {
+		t.starvedAt = cmp.Or(t.starvedAt, now())
+	} else {
+		t.starvedAt = 0
+	}
 }
 
 // isRefusedAsPoll says whether the cluster may be too old for `continued`.
@@ -46,9 +73,16 @@ func (c *Client) sendWaiting(ctx context.Context, x *exchange, patience time.Dur
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errAbandoned)
 	defer cancel()
+	ctx, abandon := context.WithCancelCause(ctx)
+	defer abandon(nil)
+	// A node that takes no connection is left without sitting out the wait.
+	connecting := time.AfterFunc(time.Second+patience, func() {
+		if !x.isConnected.Load() {
+			abandon(errAbandoned)
+		}
+	})
+	defer connecting.Stop()
 	if isLong {
-		var abandon context.CancelCauseFunc
-		ctx, abandon = context.WithCancelCause(ctx)
 		go func() {
 			for sleep(ctx, time.Second) == nil && c.isAlive(ctx, x.node, patience) {
 			}
@@ -58,7 +92,7 @@ func (c *Client) sendWaiting(ctx context.Context, x *exchange, patience time.Dur
 	c.send(ctx, x)
 	if x.isAbandoned = x.err != nil && context.Cause(ctx) == errAbandoned; x.isAbandoned {
 		// Behind one address, the idle connections may lead to the same dead host.
-		x.node.transport.CloseIdleConnections()
+		x.node.closeIdle()
 	}
 }
 

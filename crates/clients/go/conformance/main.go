@@ -36,6 +36,7 @@ type request struct {
 	HolderIsDead bool `json:"holder_is_dead"`
 	Fails        bool
 	Count        int
+	Locks        int // in a burst: how many locks the callers share, if not one each
 
 	Shared         bool
 	Limit, Permits int
@@ -287,7 +288,7 @@ func (d *driver) unlockMany(prefix string) (err error) {
 	return err
 }
 
-// burst starts all its callers at once. Each takes a lock of its own, and releases it.
+// burst starts all its callers at once. Each takes a lock, and releases it.
 func (d *driver) burst(ctx context.Context, r request) answer {
 	var done, unsent atomic.Int64
 	var callers sync.WaitGroup
@@ -295,7 +296,7 @@ func (d *driver) burst(ctx context.Context, r request) answer {
 		callers.Add(1)
 		go func() {
 			defer callers.Done()
-			lock, err := d.client.Lock(ctx, r.prefix()+strconv.Itoa(i), r.options())
+			lock, err := d.locker(r).Lock(ctx, r.prefix()+strconv.Itoa(i%cmp.Or(r.Locks, r.Count)), r.options())
 			if err == nil && lock.Release() == nil {
 				done.Add(1)
 			} else if errors.Is(err, lockstead.ErrUnavailable) && strings.Contains(err.Error(), "nothing was sent") {
@@ -367,6 +368,9 @@ func failure(err error) answer {
 	said := answer{"error": kinds[e.Kind], "message": e.Error()}
 	if e.Kind == lockstead.ErrHeld {
 		said["name"], said["fences"] = e.Lock.Name, fences(e.Lock.Holders)
+		if e.Paused != "" {
+			said["paused"] = e.Paused
+		}
 		said["period"], said["holder_period"] = instant(e.Period), instant(e.HolderPeriod)
 		said["already_done"], said["success_fence"] = errors.Is(err, lockstead.ErrAlreadyDone), fenceOf(e.LastSuccess)
 	}

@@ -1,0 +1,60 @@
+package lockstead
+
+import "time"
+
+const (
+	limitMin   = 16
+	limitFirst = 64
+	limitMax   = 2048
+	// limitStep is what one quick answer adds to the limit, which so grows by a quarter in each round trip.
+	limitStep = 0.25
+	// slowFrom is how long an answer may always take. That leaves room for a route that gets longer, and is well below the
+	// second after which a request is sent again. On very long links, it may take 1.5 times as long as the quickest one.
+	slowFrom = 500 * time.Millisecond
+	// commitsPerAnswer is how many commits an answer may take in addition. On a slow disk an acquire waits for a free
+	// request, for the commit before its own, and for that, however few are under way.
+	commitsPerAnswer = 3
+	// commitMax is the longest commit that is allowed for. A repeated grant looks like a longer one.
+	commitMax = 400 * time.Millisecond
+)
+
+// limit is how many acquires a client may have under way. Like TCP's congestion window, it grows while answers are quick,
+// and is halved when they are slow.
+type limit struct {
+	size     float64
+	quickest time.Duration // of all answers; 0 before the first
+	halvedAt time.Duration
+	commit   time.Duration // of the last grant
+}
+
+// noteGrant takes in how long a commit takes: that much of the TTL is gone when the node responds.
+func (l *limit) noteGrant(granted lease) {
+	l.commit = min(max(time.Duration(*granted.TTL-*granted.ExpiresIn)*time.Millisecond, 0), commitMax)
+}
+
+// noteAnswer adapts the limit to an acquire that began at began, and was answered at the moment at. The limit grows beyond
+// its first size only while it keeps callers back, since only then do the answers show that the cluster can take so much.
+func (l *limit) noteAnswer(began, at, blocked time.Duration, keepsBack bool) {
+	took := at - began
+	if l.quickest == 0 || took < l.quickest {
+		l.quickest = took
+	}
+	if l.isSlow(took) {
+		l.halveIfSlow(began, at, blocked)
+	} else if keepsBack || l.size < limitFirst {
+		l.size = min(l.size+limitStep, limitMax)
+	}
+}
+
+// halveIfSlow doesn't blame the cluster for the time in which the program was blocked. All acquires that were under way
+// together halve the limit only once.
+func (l *limit) halveIfSlow(began, at, blocked time.Duration) {
+	if l.isSlow(at-began-blocked) && began >= l.halvedAt {
+		l.size = max(l.size/2, limitMin)
+		l.halvedAt = at
+	}
+}
+
+func (l *limit) isSlow(took time.Duration) bool {
+	return took > max(slowFrom, l.quickest*3/2)+commitsPerAnswer*l.commit
+}
