@@ -9,6 +9,7 @@ import json
 import os
 import signal
 import sys
+import time
 from collections.abc import Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
@@ -36,6 +37,12 @@ class Failed(Exception):
 
 def cancel(*_signal: object) -> None:
     raise Cancelled
+
+
+def fork(*_signal: object) -> None:
+    """The child answers the present request and ends. Then the parent goes on."""
+    if child := os.fork():
+        os.waitpid(child, 0)
 
 
 async def result(value: Any) -> Any:
@@ -110,11 +117,12 @@ async def perform_on_many(
     return {}
 
 
-async def take_and_release(client: Any, name: str, options: dict[str, Any]) -> str:
+async def take_and_release(client: Any, name: str, block: float, options: dict[str, Any]) -> str:
     try:
         lock = await result(client.lock(name, **options))
     except lockstead.Error as error:
         return "unsent" if isinstance(error, lockstead.Unavailable) and "nothing was sent" in str(error) else "failed"
+    time.sleep(block)  # noqa: ASYNC251 - it is meant to block the loop
     try:
         await result(lock.release())
     except lockstead.Error:
@@ -131,9 +139,13 @@ def without_loop(call: Coroutine[Any, Any, str]) -> str:
     raise RuntimeError("a call of the blocking client has suspended")
 
 
-async def burst(client: Any, prefix: str, count: int, **options: Any) -> dict[str, Any]:
-    """Starts all its callers at once. Each takes a lock of its own, and releases it."""
-    calls = [take_and_release(client, f"{prefix}{number}", options) for number in range(count)]
+async def burst(
+    client: Any, prefix: str, count: int, locks: int = 0, block: float = 0, **options: Any
+) -> dict[str, Any]:
+    """Starts all its callers at once. Each takes one of `locks`, or its own, blocks its thread, and releases it."""
+    calls = [
+        take_and_release(client, f"{prefix}{number % (locks or count)}", block, options) for number in range(count)
+    ]
     if isinstance(client, lockstead.AsyncClient):
         outcomes = await asyncio.gather(*calls)
     else:
@@ -154,7 +166,7 @@ async def perform_on_watch(client: Any, watches: list[Any], op: str, **options: 
     return {}
 
 
-async def perform(client: Any, locks: dict[str, Any], op: str, name: str = "", **options: Any) -> dict[str, Any]:
+async def perform(client: Any, locks: dict[str, Any], /, op: str, name: str = "", **options: Any) -> dict[str, Any]:
     if "at" in options:
         options["at"] = datetime.fromisoformat(options["at"].replace("Z", "+00:00"))
     guard = options.pop("guard", name)
@@ -234,7 +246,7 @@ async def answer_to(request: dict[str, Any], client: Any, locks: dict[str, Any],
         if isinstance(error, lockstead.Held):
             answer["fences"] = [holder["fence"] for holder in error.holders]
             answer["name"] = error.name
-            answer.update(period=error.period, holder_period=error.holder_period)
+            answer.update(period=error.period, holder_period=error.holder_period, paused=vars(error).get("paused"))
         if isinstance(error, lockstead.AlreadyDone):
             answer.update(already_done=True, success_fence=error.last_success["fence"])
         return answer
@@ -251,6 +263,8 @@ async def main() -> None:
     watches: list[Any] = []
     started: list[asyncio.Future[dict[str, Any]]] = []
     loop = asyncio.get_running_loop()
+    parent = os.getpid()
+    signal.signal(signal.SIGUSR1, fork)
     while line := await asyncio.to_thread(sys.stdin.readline):
         request = json.loads(line)
         client = second() if request.pop("second", False) else first
@@ -263,6 +277,8 @@ async def main() -> None:
         else:
             answer = await answer_to(request, client, locks, watches)
         print(json.dumps(answer, default=datetime.isoformat), flush=True)
+        if os.getpid() != parent:
+            os._exit(0)
 
 
 if __name__ == "__main__":

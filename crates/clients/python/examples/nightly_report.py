@@ -29,4 +29,6 @@ if __name__ == "__main__":
             make_report(lock.fence)
         print("this server has made the report")
     except lockstead.Held as held:
+        if held.paused and not isinstance(held, lockstead.AlreadyDone):
+            raise  # The lock is paused, so no server makes the report.
         print(f"nothing to do here: {held}")

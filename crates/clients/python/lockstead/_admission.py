@@ -16,8 +16,10 @@ from collections.abc import Callable
 from . import _green
 from ._answers import UNMISTAKABLE, Answer
 from ._inputs import Json
+from ._lag import TICK, LagMeter, Ticker, tick_in_hub, tick_in_loop, tick_in_thread
 from ._limit import Limit
 from ._steps import Steps, T, Wait, Wakeup, now
+from ._waiters import Waiters
 from .errors import Unavailable
 
 # A client with more acquires open is busy.
@@ -27,9 +29,13 @@ TIME_LEFT_MIN = 1.0
 
 
 class Admission:
-    """A limit and its line. `what` names the calls, and `places_min` may give them more places than the limit does."""
+    """A limit and its line. `what` names the calls, and `places_min` may give them more places than the limit does.
 
-    def __init__(self, what: str, places_min: Callable[[], float] = lambda: 0) -> None:
+    With a `ticker`, the time in which the program is blocked counts neither against the cluster nor against a queued call.
+    """
+
+    def __init__(self, what: str, places_min: Callable[[], float] = lambda: 0, ticker: Ticker = lambda _: None) -> None:
+        self.lag = LagMeter(ticker, lambda: len(self.line) > self.places)
         self.limit = Limit()
         self.line: list[Ticket] = []
         # The latest trouble of a call since the last answer.
@@ -42,16 +48,19 @@ class Admission:
     def places(self) -> int:
         return int(max(self.limit.size, self._places_min()))
 
-    def run(self, end: float, call: Callable[[Ticket], Steps[T]]) -> Steps[T]:
-        """Runs a call once it has a place. Raises `Unavailable` if it has none shortly before the time `end`."""
+    def run(self, end: float, call: Callable[[Ticket], Steps[T]], *, is_strict: bool = False) -> Steps[T]:
+        """Runs a call once it has a place. Raises `Unavailable` if it has none shortly before the time `end`.
+
+        If that end `is_strict`, it stays even if the program is blocked.
+        """
         ticket = Ticket(self)
         try:
             try:
                 self._open.add(ticket)
                 ticket.is_busy = len(self._open) > QUIET_MAX
                 self.line.append(ticket)
-                yield from self._wait_for_place(ticket, end)
-                ticket.began = now()
+                yield from self._wait_for_place(ticket, end, is_strict)
+                ticket.begin()
                 return (yield from call(ticket))
             finally:
                 self._close(ticket)
@@ -64,16 +73,17 @@ class Admission:
             if not ticket.admitted.is_rung:
                 ticket.admitted.ring()
 
-    def _wait_for_place(self, ticket: Ticket, end: float) -> Steps[None]:
+    def _wait_for_place(self, ticket: Ticket, end: float, is_strict: bool) -> Steps[None]:
         if len(self.line) <= self.places:
             return ticket.admitted.ring()
         # A call may always outlast its time by its last try, so even the shortest one can queue for a moment.
         give_up_at = max(end - TIME_LEFT_MIN, now() + TIME_LEFT_MIN)
+        self.lag.start()
         # The time comes first: after a stall, an owner's release must not be sent when nobody waits for it any more.
-        while now() < give_up_at:
+        while now() < (until := give_up_at if is_strict else give_up_at + ticket.blocked):
             if ticket.admitted.is_rung or ticket in self.line[: self.places]:
                 return ticket.admitted.ring()
-            yield Wait(give_up_at, wakeup=ticket.admitted)
+            yield Wait(max(until, now() + TICK), wakeup=ticket.admitted)
         trouble = self.trouble
         raise Unavailable(
             "nothing was sent, because the cluster is overloaded or down: "
@@ -82,7 +92,7 @@ class Admission:
 
     def _close(self, ticket: Ticket) -> None:
         if ticket.began is not None:
-            self.limit.halve_if_slow(ticket.began, now())
+            self.limit.halve_if_slow(ticket.began, now(), ticket.blocked)
         self._open.discard(ticket)
         ticket.leave()
 
@@ -96,8 +106,21 @@ class Ticket:
         self.admitted = Wakeup()
         # Since when it has used its place. None before and after that.
         self.began: float | None = None
+        # For how long the program was blocked while it was queued. The call gets that much more time.
+        self.extra_time = 0.0
         self._admission = admission
+        self._blocked_before = admission.lag.blocked
         self._has_left = False
+
+    @property
+    def blocked(self) -> float:
+        """For how long the program has been blocked since the call came, or since `begin`."""
+        return self._admission.lag.blocked - self._blocked_before
+
+    def begin(self) -> None:
+        self.extra_time = self.blocked
+        self._blocked_before += self.extra_time
+        self.began = now()
 
     def note_trouble(self, trouble: str) -> None:
         """Keeps the trouble for the calls that are turned away."""
@@ -110,7 +133,8 @@ class Ticket:
         """Gives up the place, if the leader has decided the request. The time of other refusals says nothing."""
         admission = self._admission
         if self.began is not None and (answer.status == 200 or answer.code in UNMISTAKABLE):
-            admission.limit.note_answer(self.began, now(), keeps_back=len(admission.line) > admission.places)
+            keeps_back = len(admission.line) > admission.places
+            admission.limit.note_answer(self.began, now(), self.blocked, keeps_back=keeps_back)
             admission.trouble = ""
             self.leave()
 
@@ -128,10 +152,11 @@ class Ticket:
 class Admissions:
     """The admissions of callers that share their limits."""
 
-    def __init__(self) -> None:
-        self.acquires = acquires = Admission("acquires")
+    def __init__(self, ticker: Ticker) -> None:
+        self.waiters = Waiters()
+        self.acquires = acquires = Admission("acquires", ticker=ticker)
         # Releases have more places than acquires, or they could fall behind for good.
-        self.releases = Admission("releases", places_min=lambda: 2 * acquires.limit.size)
+        self.releases = Admission("releases", places_min=lambda: 2 * acquires.limit.size, ticker=ticker)
 
 
 class Groups:
@@ -143,19 +168,19 @@ class Groups:
     """
 
     def __init__(self) -> None:
-        self.of_threads = Admissions()
+        self.of_threads = Admissions(tick_in_thread)
         self._local = _green.original(_thread, "_local")()
 
     def of_loop(self, loop: asyncio.AbstractEventLoop) -> Admissions:
         """For the tasks of the loop that runs in this thread."""
         known: tuple[object, Admissions] | None = getattr(self._local, "of_loop", None)
         if known is None or known[0] is not loop:
-            known = self._local.of_loop = loop, Admissions()
+            known = self._local.of_loop = loop, Admissions(tick_in_loop)
         return known[1]
 
     def of_this_thread(self) -> Admissions:
         """For the greenlets of this thread, or for the chores of the background thread."""
         known: Admissions | None = getattr(self._local, "of_thread", None)
         if known is None:
-            known = self._local.of_thread = Admissions()
+            known = self._local.of_thread = Admissions(tick_in_hub)
         return known

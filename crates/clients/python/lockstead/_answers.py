@@ -150,10 +150,7 @@ def _already_done(refusal: Json, name: str | None) -> AlreadyDone:
     run = refusal["last_success"] if isinstance(refusal.get("last_success"), dict) else {}
     who, when = run.get("host") or "an unnamed host", run.get("started_at", "an unknown time")
     message = f"the period {run.get('period')} is already done: {who} ran it at {when}" if run else refusal["message"]
-    paused = None
-    if isinstance(pause := refusal.get("paused"), dict):
-        # Never empty, so that `if error.paused` works.
-        paused = pause["reason"] if _is_string(pause.get("reason")) else "no reason was given"
+    if paused := _pause_reason(refusal):
         message = refusal["message"]
     return AlreadyDone(
         printable(f"{name!r}: {message}"),
@@ -163,6 +160,13 @@ def _already_done(refusal: Json, name: str | None) -> AlreadyDone:
         last_success=run,
         paused=paused,
     )
+
+
+def _pause_reason(refusal: Json) -> str | None:
+    """Never empty, so that `if error.paused` works."""
+    if not isinstance(pause := refusal.get("paused"), dict):
+        return None
+    return str(pause["reason"]) if _is_string(pause.get("reason")) else "no reason was given"
 
 
 def _held(refusal: Json, asked_for: str | None) -> Held:
@@ -187,6 +191,7 @@ def _held(refusal: Json, asked_for: str | None) -> Held:
         permits_taken=taken,
         period=period,
         holder_period=holder_period,
+        paused=_pause_reason(refusal),
     )
 
 

@@ -28,6 +28,8 @@ from .errors import Refused, Unavailable
 
 # The longest wait of one request. Only its answer shows that its connection is still alive.
 POLL_MAX = 5.0
+# The same for a request that borrows a connection.
+BRIEF_POLL = 0.005
 # The same for a cluster that keeps no place after a poll. Proxies close connections that are silent for a minute.
 OLDER_WAIT_MAX = 50.0
 # How long a cluster that has refused a poll counts as older. It may be upgraded.
@@ -92,7 +94,7 @@ class Ask:
 
     For a lock that is held, give its `ttl`. Tries then follow each other faster, and nothing ends them early.
     `on_trouble` gets the `troubles` after each try that fails or is slow. An acquire that `tries_first` doesn't
-    wait, and leaves the wait of its budget to another `Ask`.
+    wait, and leaves the wait of its budget to another `Ask`. One that `is_in_crowd` has many others open beside it.
     """
 
     def __init__(
@@ -105,6 +107,7 @@ class Ask:
         ttl: float | None = None,
         slow: float = SLOW,
         tries_first: bool = False,
+        is_in_crowd: bool = False,
         on_trouble: Callable[[str], None] | None = None,
     ) -> None:
         self._cluster, self._path, self._body, self._budget = cluster, path, body, budget
@@ -112,6 +115,10 @@ class Ask:
         self._insists = ttl is not None
         self._slow = slow if ttl is None else min(slow, ttl / 8)
         self._tries_first = tries_first
+        self._is_in_crowd = is_in_crowd
+        # Since when its tries get no file descriptor.
+        self._starved_at = math.inf
+        self._is_borrowing = False
         # A try other than the deciding one may have taken effect.
         self.is_unsure = False
         # The latest answer was `held`, before the end of the wait. So the leader may keep a place in the queue.
@@ -145,6 +152,9 @@ class Ask:
                     raise Unavailable(f"no node could serve the request: {self.troubles()}")
                 wake = min(wake, self._start_if_due())
                 yield self._wait(wake)
+        except BaseException:
+            self._pass_over_silent_nodes()
+            raise
         finally:
             for one in self._tries:
                 self.is_unsure = self.is_unsure or one.exchange.is_sent
@@ -158,6 +168,17 @@ class Ask:
         endpoints = [address for address in self._cluster.endpoints if address in troubles] or list(troubles)
         return "; ".join(f"{address}: {troubles[address].message}" for address in endpoints)
 
+    def _pass_over_silent_nodes(self) -> None:
+        """Lets the next call start elsewhere, because callers may always leave before a try counts as slow.
+
+        The silence of a wait says nothing. If its node hangs, the cancel that follows finds that out.
+        """
+        if self._insists:  # A guard may end in the middle of a renewal.
+            return
+        for one in self._tries:
+            if not one.exchange.has_received and not (one.wait and one.exchange.is_sent):
+                self._cluster.pass_over(one.address)
+
     def _collect(self) -> Reply | None:
         replies = []
         for one in self._tries.copy():
@@ -165,6 +186,7 @@ class Ask:
             if one.exchange.outcome is not None:
                 self._tries.remove(one)
                 one.close()
+                self._note_connection(one.exchange.outcome)
                 if answer := self._judge(one, one.exchange.outcome):
                     replies.append(Reply(one.exchange.started, answer))
         if not replies and self._wrong_cluster:
@@ -249,7 +271,8 @@ class Ask:
             self._not_before[address] = self._last_start[address] = -math.inf
             self._is_try_owed = True
             return None
-        self._cluster.has_failed(address)
+        if trouble.fault is not Fault.LOCAL:
+            self._cluster.has_failed(address)
         pause = self._pauses[address] = min(2 * self._pauses.get(address, PAUSE_MIN / 2), self._slow)
         self._not_before[address] = now() + max(pause * random.uniform(0.5, 1.0), rest * random.uniform(1.0, 1.5))
         self._report()
@@ -370,14 +393,20 @@ class Ask:
 
     def _start(self, address: Address) -> None:
         cluster, started = self._cluster, now()
+        self._is_borrowing = self._may_borrow()
         body, has_more_wait = self._acquire_at(started) if self._path == ACQUIRE else (self._body, False)
         key = cluster.access.key
         last = self._troubles.get(address)
         is_suspect = last is not None and (last is SILENT or last.fault is Fault.STALE)
         is_suspect = is_suspect or any(one.address == address for one in self._tries)
-        exchange = Exchange(
-            cluster.pool, address, lambda: encode(address, self._path, body, cluster.id, key), may_reuse=not is_suspect
-        )
+        is_in_crowd = self._is_in_crowd and not self._is_borrowing and bool(body and body.get("wait_ms"))
+
+        def request() -> bytes:
+            if body and self._path == ACQUIRE:  # The time to connect must not cost a waiter its place.
+                body["queued_ms"] = ms(now() - self._budget.started)
+            return encode(address, self._path, body, cluster.id, key)
+
+        exchange = Exchange(cluster.pool, address, request, may_reuse=not is_suspect, is_in_crowd=is_in_crowd)
         # Further copies come ever more slowly, but silent nodes don't delay the first try at another.
         delay = min(self._slow * 2 ** len(self._tries), ANSWER_MAX)
         is_last = self._last_start.keys() | {address} >= set(cluster.unranked())
@@ -388,16 +417,32 @@ class Ask:
         stop_in_child(self._budget.pid)  # A signal handler may have forked during this step.
         exchange.advance()
 
+    def _may_borrow(self) -> bool:
+        """Whether a waiter that gets no file descriptor may ask briefly on an ordinary connection.
+
+        Its lock could otherwise lie free for ever. One waiter does so at a time, or one per second while no answer comes.
+        """
+        if not self._is_in_crowd or now() < max(self._starved_at, self._cluster.pool.borrowed_at) + SLOW:
+            return False
+        self._cluster.pool.borrowed_at = now()
+        return True
+
+    def _note_connection(self, outcome: Response | Trouble) -> None:
+        if self._is_borrowing:
+            self._cluster.pool.borrowed_at = -math.inf
+        is_starved = isinstance(outcome, Trouble) and outcome.fault is Fault.LOCAL
+        self._starved_at = min(self._starved_at, now()) if is_starved else math.inf
+
     def _acquire_at(self, started: float) -> tuple[Json, bool]:
         """The body of an acquire's next try, and whether the caller waits for longer than that."""
         polls = started >= self._cluster.no_polls_until
-        longest_ms = 0 if self._tries_first else ms(POLL_MAX if polls else OLDER_WAIT_MAX)
+        longest = BRIEF_POLL if self._is_borrowing else POLL_MAX if polls else OLDER_WAIT_MAX
+        longest_ms = 0 if self._tries_first else ms(longest)
         left_ms = ms(min(max(0.0, self._budget.wait_end - started), 2 * OLDER_WAIT_MAX))  # The wait may be infinite.
-        times = {"wait_ms": min(left_ms, longest_ms), "queued_ms": ms(started - self._budget.started)}
         has_more_wait = left_ms > longest_ms
         return {
             **(self._body or {}),
-            **times,
+            "wait_ms": min(left_ms, longest_ms),
             **({"continued": True} if polls and has_more_wait else {}),
         }, has_more_wait
 

@@ -115,8 +115,14 @@ class Calls:
         """Takes a lock. If this raises or is interrupted, run `undo`."""
         request = claim.terms.request()  # Only once, so that every try asks for the same period.
         budget = Budget.of(self._timeout, claim.terms.wait)
-        acquires = self._admissions(blocks=claim.taker.blocks).acquires
-        return (yield from acquires.run(budget.end, functools.partial(self._acquire, claim, request, budget)))
+        admissions = self._admissions(blocks=claim.taker.blocks)
+
+        def with_place() -> Steps[Hold]:
+            return admissions.acquires.run(budget.end, functools.partial(self._acquire, claim, request, budget))
+
+        if not claim.terms.wait:
+            return (yield from with_place())
+        return (yield from admissions.waiters.run(claim.terms, budget.wait_end, with_place))
 
     def undo(self, claim: Claim) -> Steps[None]:
         """Gives back what an acquire has got, or may have got, although it didn't return."""
@@ -151,7 +157,7 @@ class Calls:
             yield from self._keep(hold, keep, left)
         elif hold.terms.owner is None:
             try:
-                _body((yield from self._release(request, blocks=hold.taker.blocks)))
+                _body((yield from self._release(request, blocks=hold.taker.blocks, may_have_owner=False)))
             except Unavailable:
                 self._release_later(request)
                 raise
@@ -226,6 +232,7 @@ class Calls:
 
     def _acquire(self, claim: Claim, request: Json, budget: Budget, ticket: Ticket) -> Steps[Hold]:
         terms = claim.terms
+        budget = budget._replace(end=budget.end + ticket.extra_time)
         yield from self._learn_cluster(budget, ticket)
         yield from self._check_keep(terms, budget, ticket)
         _warn_if_waiting_for_itself(claim)
@@ -266,7 +273,15 @@ class Calls:
         for tries_first in [True, False] if ticket.is_busy else [False]:
             if not tries_first and now() < budget.wait_end:  # Waiters would otherwise block free locks.
                 ticket.leave()
-            ask = Ask(self._cluster, ACQUIRE, request, budget, tries_first=tries_first, on_trouble=ticket.note_trouble)
+            ask = Ask(
+                self._cluster,
+                ACQUIRE,
+                request,
+                budget,
+                tries_first=tries_first,
+                is_in_crowd=ticket.is_busy,
+                on_trouble=ticket.note_trouble,
+            )
             try:
                 reply = yield from ask.run()
             except Error:
@@ -403,10 +418,11 @@ class Calls:
         yield from self._learn_cluster(budget)
         return (yield from Ask(self._cluster, path, body, budget).run()).answer
 
-    def _release(self, request: Json, *, blocks: bool) -> Steps[Answer]:
-        """The time in the queue is part of the timeout, so that `_release_max` holds."""
+    def _release(self, request: Json, *, blocks: bool, may_have_owner: bool = True) -> Steps[Answer]:
+        """The time in the queue is part of the timeout, so that `_release_max` holds for an owner."""
         budget, releases = Budget.of(self._timeout), self._admissions(blocks=blocks).releases
-        return (yield from releases.run(budget.end, functools.partial(self._remove, RELEASE, request, budget)))
+        send = functools.partial(self._remove, RELEASE, request, budget)
+        return (yield from releases.run(budget.end, send, is_strict=may_have_owner))
 
     def _remove(self, path: str, body: Json, budget: Budget, ticket: Ticket | None = None) -> Steps[Answer]:
         """A release or a break. If the holder is gone, another copy of the request may be the reason."""

@@ -9,6 +9,7 @@ from typing import Any
 from ._access import Access
 from ._address import Address, parse
 from ._connections import Pool
+from ._host_names import HostNames, Targets
 from ._steps import now
 
 # For so long a failure outweighs that an address is the leader's, or was given by the caller.
@@ -37,15 +38,23 @@ class Cluster:
         self._leader_header: str | None = None
         self._failed: dict[Address, float] = {}
         self._pools: dict[int, Pool] = {}
+        # A forked child inherits these, unlike the look-ups that are under way.
+        self._last_found: dict[Address, Targets] = {}
 
     def __getstate__(self) -> dict[str, Any]:
         return {**vars(self), "_pools": {}}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        """An earlier release may have pickled it."""
+        vars(self).update({"_last_found": {}, **state})
 
     @property
     def pool(self) -> Pool:
         """The connections of this process."""
         pid = os.getpid()
-        return self._pools.get(pid) or self._pools.setdefault(pid, Pool(self.access.tls))
+        return self._pools.get(pid) or self._pools.setdefault(
+            pid, Pool(self.access.tls, HostNames(self.endpoints, self._last_found))
+        )
 
     def may_be(self, other: Cluster) -> bool:
         """False only if the two are known to be different clusters."""
@@ -75,6 +84,12 @@ class Cluster:
         self._failed[address] = now()
         if address == self.verified:
             self.verified = None
+
+    def pass_over(self, address: Address) -> None:
+        """Puts an address last. It leads again only once a response says so, however late the next call comes."""
+        self._failed[address] = now()
+        if address == self._leader:
+            self._leader = self._leader_header = None
 
     def has_slowed(self, address: Address, silence: float) -> None:
         """A try has had no answer for `silence` seconds."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import _socket
+import errno
+import math
 import os
 import socket
 import ssl
@@ -12,10 +14,10 @@ from collections.abc import Generator
 from contextlib import closing, suppress
 from typing import Any, Optional
 
-from . import _green
 from ._address import Address
 from ._forks import stop_in_child
-from ._interrupts import is_from_handler, start_thread
+from ._host_names import HostNames
+from ._interrupts import is_from_handler
 from ._steps import Interest, T, now, ready
 
 # Work on one connection. It yields the socket to wait for, or None while a name is looked up.
@@ -24,6 +26,9 @@ Progress = Generator[Optional[Interest], None, T]
 IDLE_MAX = 30.0
 IDLE_PER_ADDRESS_MAX = 64
 READ_BYTES_MAX = 1 << 16
+# How many of a process's last file descriptors are spared, and up to how many idle connections one of these is kept.
+SPARED_DESCRIPTORS = 32
+SPARED_IDLE_MAX = 4
 
 
 class Connection:
@@ -40,6 +45,12 @@ class Connection:
         self._pid = os.getpid()
         self._tls: _Tls | None = None
         _open.add(self)
+
+    @property
+    def has_spared_descriptor(self) -> bool:
+        """A new descriptor always has the lowest number that is free. Windows has no such limit."""
+        limit = os.sysconf("SC_OPEN_MAX") if hasattr(os, "sysconf") else -1
+        return limit > 0 and self.socket.fileno() >= limit - min(SPARED_DESCRIPTORS, limit // 4)
 
     def connect(self, target: Any) -> Progress[None]:
         self.socket.setblocking(False)
@@ -152,23 +163,32 @@ class _Tls:
 
 
 class Pool:
-    """The idle connections of one client in one process."""
+    """The idle connections of one client in one process.
 
-    def __init__(self, tls: ssl.SSLContext | None) -> None:
+    A request that waits for a lock beside many others `is_in_crowd`. It leaves the last file descriptors of the process
+    to renewals, releases and the program, and it leaves one idle connection, in case the program needs them all.
+    """
+
+    def __init__(self, tls: ssl.SSLContext | None, names: HostNames) -> None:
+        self.names = names
+        # When a waiter borrowed a connection that it has not given back yet: see `Ask._may_borrow`.
+        self.borrowed_at = -math.inf
         self._tls = tls
         self._pid = os.getpid()
         self._idle: dict[Address, deque[Connection]] = {}
-        self._lookups: dict[Address, _Lookup] = {}
         # The IP address at which each name's latest connection was begun and has not succeeded.
         self._unproven: dict[Address, Any] = {}
         weakref.finalize(self, _close_idle, self._idle, 0.0)
 
-    def take(self, address: Address) -> Connection | None:
+    def take(self, address: Address, *, is_in_crowd: bool) -> Connection | None:
         """An idle connection that still looks open."""
         _close_idle(self._idle, IDLE_MAX)
         while True:
             try:
-                connection = self._idle[address].pop()
+                idle = self._idle[address]
+                if is_in_crowd and (len(idle) == 1 or idle[-1].has_spared_descriptor):
+                    return None
+                connection = idle.pop()
             except LookupError:
                 return None
             connection.is_idle = False
@@ -179,7 +199,7 @@ class Pool:
 
     def put(self, address: Address, connection: Connection) -> None:
         idle = self._idle.setdefault(address, deque())
-        if len(idle) >= IDLE_PER_ADDRESS_MAX:
+        if len(idle) >= IDLE_PER_ADDRESS_MAX or (len(idle) >= SPARED_IDLE_MAX and connection.has_spared_descriptor):
             connection.close()
         else:
             connection.is_idle = True
@@ -192,9 +212,9 @@ class Pool:
     def close_older(self, address: Address, age: float) -> None:
         _close_idle({address: self._idle.get(address, deque())}, age)
 
-    def open(self, address: Address) -> Progress[Connection]:
+    def open(self, address: Address, *, is_in_crowd: bool = False) -> Progress[Connection]:
         """A new connection. If a name has several IP addresses, one that was silent last time is tried last."""
-        targets = yield from self._resolve(address)
+        targets = yield from self.names.resolve(address)
         found = [target for _, target in targets]
         unproven = self._unproven.get(address)
         first = found.index(unproven) + 1 if unproven in found else 0
@@ -206,6 +226,8 @@ class Pool:
             try:
                 connection = Connection(family)
                 stop_in_child(self._pid)
+                if is_in_crowd and connection.has_spared_descriptor:
+                    raise OSError(errno.EMFILE, "too many open files for another waiter: raise `ulimit -n`")
                 yield from connection.connect(target)
                 is_connected = True
                 self._unproven.pop(address, None)
@@ -217,44 +239,6 @@ class Pool:
                     connection.close()
                 if is_connected or not targets or not isinstance(error, OSError) or is_from_handler(error):
                     raise
-
-    def _resolve(self, address: Address) -> Progress[list[tuple[int, Any]]]:
-        with suppress(socket.gaierror):
-            return _look_up(address, socket.AI_NUMERICHOST)
-        lookup = self._lookups.get(address)
-        if lookup is None or lookup.result is not None:
-            lookup = _Lookup(address)
-            self._lookups[address] = lookup
-        while lookup.result is None:
-            yield None
-        if isinstance(lookup.result, str):
-            raise OSError(lookup.result)
-        return lookup.result
-
-
-class _Lookup:
-    """A lookup of a name, in a thread because it may block for long. All tries at that name share it."""
-
-    def __init__(self, address: Address) -> None:
-        self.result: list[tuple[int, Any]] | str | None = None
-        try:
-            start_thread("lockstead-lookup", lambda: self._run(address))
-        except RuntimeError as error:  # No thread starts while the interpreter shuts down.
-            if is_from_handler(error):
-                raise
-            self._run(address)
-
-    def _run(self, address: Address) -> None:
-        try:
-            self.result = _look_up(address) or "the name has no address"
-        except (OSError, ValueError) as error:
-            self.result = str(error)
-
-
-def _look_up(address: Address, flags: int = 0) -> list[tuple[int, Any]]:
-    getaddrinfo = _green.original(socket, "getaddrinfo")
-    found = getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM, flags=flags)
-    return [(family, target) for family, _, _, _, target in found]
 
 
 def _close_idle(idle: dict[Address, deque[Connection]], age: float) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import errno
 import ssl
 from collections.abc import Callable
 from http.client import HTTPException, IncompleteRead
@@ -22,6 +23,8 @@ class Fault(enum.Enum):
     PASSING = enum.auto()
     # A kept connection was closed meanwhile. That says nothing about the node.
     STALE = enum.auto()
+    # This process lacks file descriptors. That says nothing about the node either.
+    LOCAL = enum.auto()
     # Something else than a node answers.
     STRANGER = enum.auto()
     # The scheme is wrong, or the certificate is not trusted. To ask again won't help.
@@ -37,9 +40,14 @@ class Trouble(NamedTuple):
 
 
 class Exchange:
-    """A request under way. Call `advance` until there is an `outcome`. `close` withdraws the request."""
+    """A request under way. Call `advance` until there is an `outcome`. `close` withdraws the request.
 
-    def __init__(self, pool: Pool, address: Address, request: Callable[[], bytes], *, may_reuse: bool) -> None:
+    `request` is called once there is a connection. See `Pool` for `is_in_crowd`.
+    """
+
+    def __init__(
+        self, pool: Pool, address: Address, request: Callable[[], bytes], *, may_reuse: bool, is_in_crowd: bool = False
+    ) -> None:
         self.address = address
         self.started = now()
         # When the latest step of connecting or sending was made. On a busy event loop each one comes late.
@@ -47,6 +55,7 @@ class Exchange:
         self.is_sent = False
         self.outcome: Response | Trouble | None = None
         self.interest: Interest | None = None
+        self._is_in_crowd = is_in_crowd
         self._is_reused = False
         self._reader = Reader()
         self._progress = self._run(pool, request, may_reuse)
@@ -77,11 +86,12 @@ class Exchange:
         self._progress.close()
 
     def _run(self, pool: Pool, request: Callable[[], bytes], may_reuse: bool) -> Progress[Response]:
-        data = request()  # In here, so that a host name that HTTP forbids fails only this try.
-        connection = pool.take(self.address) if may_reuse else None
+        pool.names.refresh()
+        connection = pool.take(self.address, is_in_crowd=self._is_in_crowd) if may_reuse else None
         self._is_reused = connection is not None
-        connection = connection or (yield from pool.open(self.address))
+        connection = connection or (yield from pool.open(self.address, is_in_crowd=self._is_in_crowd))
         try:
+            data = request()
             self.is_sent = True
             yield from connection.send(data)
             response = yield from self._receive(connection)
@@ -113,6 +123,8 @@ def trouble_of(error: Exception, *, is_sent: bool, has_received: bool, is_reused
     """The meaning of an error on a connection."""
     if isinstance(error, SpeaksTls):
         return Trouble(Fault.MISCONFIGURED, str(error))
+    if isinstance(error, OSError) and error.errno == errno.EMFILE:
+        return Trouble(Fault.LOCAL, str(error))
     if isinstance(error, Garbage):
         return Trouble(Fault.STRANGER, str(error))
     if isinstance(error, ssl.SSLCertVerificationError):

@@ -19,6 +19,8 @@ class Held(Error):
     `permits_taken` count all its holders, while `holders` has only the oldest 100 at most.
 
     With a `schedule`, `period` is the period that you asked for, and `holder_period` the one that the holder runs, if any.
+
+    If an operator has paused the lock, `paused` is the reason, and nobody else gets the lock either. Otherwise it is None.
     """
 
     def __init__(
@@ -32,6 +34,7 @@ class Held(Error):
         permits_taken: int | None = None,
         period: datetime | None = None,
         holder_period: datetime | None = None,
+        paused: str | None = None,
     ) -> None:
         super().__init__(message)
         self.holders = list(holders)
@@ -41,6 +44,7 @@ class Held(Error):
         self.permits_taken = self.holder_count if permits_taken is None else permits_taken
         self.period = period
         self.holder_period = holder_period
+        self.paused = paused
 
 
 class AlreadyDone(Held):
@@ -62,10 +66,9 @@ class AlreadyDone(Held):
         last_success: dict[str, Any] | None = None,
         paused: str | None = None,
     ) -> None:
-        super().__init__(message, name=name, period=period)
+        super().__init__(message, name=name, period=period, paused=paused)
         self.next_period = next_period
         self.last_success = last_success or {}
-        self.paused = paused
 
 
 class NotHolder(Error):

@@ -66,7 +66,7 @@ def test_no_lock_or_place_is_left_wherever_a_handler_raises(client, name):
             before = len(seen)
             try:
                 sys.setprofile(strike_at_a_new_place)
-                with client.lock(f"{name}/{number}", ttl=3600) as lock:
+                with client.lock(f"{name}/{number}", ttl=3600, wait=60) as lock:
                     guards.append(lock)
             except KeyboardInterrupt:
                 pass
@@ -74,11 +74,12 @@ def test_no_lock_or_place_is_left_wherever_a_handler_raises(client, name):
             if len(seen) == before:
                 break
         admissions = client._calls._admissions(blocks=True)
-        print(len(guards) > 1, [[*one.line, *one._open] for one in vars(admissions).values()])
+        places = [[*one.line, *one._open] for one in (admissions.acquires, admissions.releases)]
+        print(len(guards) > 1, places, any(admissions.waiters._lines.values()))
         input()
     """
     with program(code, name) as process:
-        assert process.stdout.readline() == "True [[], []]\n"
+        assert process.stdout.readline() == "True [[], []] False\n"
         eventually(lambda: list(client.list(name)) == [])
         process.communicate("\n", PATIENCE)
 

@@ -57,12 +57,19 @@ def test_a_slow_disk_is_no_overload_but_an_old_grant_excuses_little():
 
 
 @pytest.mark.parametrize(("took", "is_normal"), [(0.3, True), (0.9, False)])
-def test_a_longer_route_becomes_normal_but_a_lasting_overload_does_not(took, is_normal):
+def test_a_longer_route_is_normal_but_a_lasting_overload_is_not(took, is_normal):
     limit = Limit()
     limit.note_answer(0, 0.001, keeps_back=False)
     for second in range(1, 1000):
         limit.note_answer(second, second + took, keeps_back=True)
     assert limit.size > LIMIT_FIRST if is_normal else limit.size == LIMIT_MIN
+
+
+def test_the_time_in_which_the_program_was_blocked_leaves_the_limit_as_it_is():
+    limit = Limit()
+    limit.note_answer(0, 0.001, keeps_back=False)
+    limit.note_answer(1, 5, 3.9, keeps_back=True)
+    assert limit.size == LIMIT_FIRST
 
 
 def test_a_queued_thread_sleeps_for_long_unless_it_has_a_check_to_run():

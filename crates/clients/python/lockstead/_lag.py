@@ -1,0 +1,85 @@
+"""The time in which a program was blocked: it was stopped, or its own work kept its event loop, its hub or the GIL.
+
+That time shows as a timer that is late. The timer has to run where the callers do, so each kind of caller has its own.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+from collections.abc import Callable
+
+from . import _green
+from ._interrupts import is_from_handler, start_thread
+from ._steps import now, ready
+
+# How often the meter checks that the program runs. A check may be late by as much without counting.
+TICK = 0.01
+
+# It calls a function at once, and again after each TICK for as long as that returns True.
+Ticker = Callable[[Callable[[], bool]], None]
+
+
+class LagMeter:
+    """It measures from `start` on, for as long as `is_needed`. Threads may race in it, which only makes it count less."""
+
+    def __init__(self, ticker: Ticker, is_needed: Callable[[], bool]) -> None:
+        self._ticker = ticker
+        self._is_needed = is_needed
+        self._pid = os.getpid()
+        self._is_running = False
+        # The sum up to the last check, and when the next one is due. They change together.
+        self._state: tuple[float, float | None] = 0.0, None
+
+    @property
+    def blocked(self) -> float:
+        """The sum so far, in seconds."""
+        before, due = self._state
+        late = 0.0 if due is None else now() - due
+        return before + late if late > TICK else before
+
+    def start(self) -> None:
+        if self._is_running:
+            return
+        try:
+            self._is_running = True
+            self._ticker(self._check)
+        except BaseException:
+            self._rest()
+            raise
+
+    def _check(self) -> bool:
+        if os.getpid() != self._pid or not self._is_needed():
+            self._rest()
+            return False
+        self._state = self.blocked, now() + TICK
+        return True
+
+    def _rest(self) -> None:
+        self._state = self.blocked, None
+        self._is_running = False
+
+
+def tick_in_loop(check: Callable[[], bool]) -> None:
+    if check():
+        asyncio.get_running_loop().call_later(TICK, tick_in_loop, check)
+
+
+def tick_in_hub(check: Callable[[], bool]) -> None:
+    """The client's own background thread has no hub, and needs no meter."""
+    if (library := _green.library()) and check():
+        spawn = getattr(sys.modules[library], "spawn_later" if library == "gevent" else "spawn_after")
+        spawn(TICK, tick_in_hub, check)
+
+
+def tick_in_thread(check: Callable[[], bool]) -> None:
+    def tick() -> None:
+        while check():
+            ready((), TICK)
+
+    try:
+        start_thread("lockstead-lag", tick)
+    except RuntimeError as error:  # No thread starts while the interpreter shuts down.
+        if is_from_handler(error):
+            raise

@@ -1,0 +1,51 @@
+"""The bound on the callers with the same request that wait at the nodes, where each needs a connection.
+
+Further callers queue here, in order. As in `_admission`, only a call itself joins a line or leaves it, and the first
+ones in the line have their turn.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable
+
+from ._inputs import Terms
+from ._steps import Steps, T, Wait, Wakeup, now
+
+WAITERS_MAX = 128
+
+
+class Waiters:
+    def __init__(self) -> None:
+        # A thread may join a line just as it is dropped. That line still works, and the bound is only exceeded by it.
+        self._lines: dict[Hashable, list[Wakeup]] = {}
+
+    def run(self, terms: Terms, wait_end: float, call: Callable[[], Steps[T]]) -> Steps[T]:
+        """Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock is held."""
+        key = _key_of(terms)
+        turn = Wakeup()
+        line = self._lines.setdefault(key, [])
+        try:
+            try:
+                line.append(turn)
+                while turn not in line[:WAITERS_MAX] and now() < wait_end:
+                    yield Wait(wait_end, wakeup=turn)
+                return (yield from call())
+            finally:
+                self._leave(key, line, turn)
+        finally:  # A signal handler may have raised in the first one.
+            self._leave(key, line, turn)
+
+    def _leave(self, key: Hashable, line: list[Wakeup], turn: Wakeup) -> None:
+        if turn in line:
+            line.remove(turn)
+        for other in line[:WAITERS_MAX]:
+            if not other.is_rung:
+                other.ring()
+        if not line and self._lines.get(key) is line:
+            self._lines.pop(key, None)
+
+
+def _key_of(terms: Terms) -> Hashable:
+    """It has the owner, so a nested acquire never queues behind callers that wait for its lock."""
+    schedule = terms.schedule and terms.schedule.expression
+    return frozenset(terms.names), terms.is_pool, terms.share, terms.owner, schedule, terms.keep > 0
