@@ -19,6 +19,7 @@ const { hasLateRelease } = require("./late-releases.js");
 const { Leftovers } = require("./leftovers.js");
 const { Flight, isNested, releasesOf, releaseToken } = require("./registry.js");
 const { claimsOfTask } = require("./task.js");
+const { Waiters } = require("./waiters.js");
 
 /**
  * @typedef {import("./answers.js").Json} Json
@@ -26,7 +27,7 @@ const { claimsOfTask } = require("./task.js");
  * @typedef {import("./claim.js").Claim} Claim
  * @typedef {import("./lease.js").Lease} Lease
  * @typedef {import("./options.js").Terms} Terms
- * @typedef {{ started: number, wait: number, signal?: AbortSignal }} Time
+ * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal }} Time
  */
 
 const LABEL_BYTES_MAX = 256;
@@ -34,6 +35,7 @@ const LABEL_BYTES_MAX = 256;
 class Acquirer {
   #cluster;
   #keepCheck;
+  #waiters = new Waiters();
 
   /** @param {import("./cluster.js").Cluster} cluster */
   constructor(cluster) {
@@ -51,11 +53,25 @@ class Acquirer {
    */
   async acquire(claim, terms, guard) {
     const { wait, signal } = terms;
-    const time = { started: performance.now(), wait, signal };
+    const { timeout } = this.#cluster;
+    const time = { started: performance.now(), wait, timeout, signal };
+    const acquire = () => this.#acquireInTurn(claim, terms, time, guard);
+    if (!(wait > 0)) return acquire();
+    return this.#waiters.run(claim, terms, time.started + wait, acquire);
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {Time} time
+   * @param {(granted: Reply) => Lease} [guard]
+   */
+  async #acquireInTurn(claim, terms, time, guard) {
     const ticket = new Ticket(this.#cluster.admission);
     try {
-      if (!ticket.hasPlace)
-        await ticket.queue(wait + this.#cluster.timeout, signal);
+      if (!ticket.hasPlace) {
+        time.timeout += await ticket.queue(timeLeft(time), time.signal);
+      }
       return await this.#acquireAdmitted(claim, terms, time, ticket, guard);
     } finally {
       ticket.close();
@@ -125,8 +141,9 @@ class Acquirer {
    * @param {Promise<unknown>} ended
    * @param {Time} time
    */
-  async #awaitRelease(ended, { started, wait, signal }) {
-    const left = started + wait + this.#cluster.timeout - performance.now();
+  async #awaitRelease(ended, time) {
+    const { signal } = time;
+    const left = timeLeft(time);
     const hasEnded = await endsWithin(ended, Math.min(left, TIMER_MAX), signal);
     signal?.throwIfAborted();
     if (hasEnded) return;
@@ -157,7 +174,7 @@ class Acquirer {
       }
       if (!(error instanceof NotHolderError)) throw error;
     }
-    if (performance.now() - time.started >= time.wait + this.#cluster.timeout) {
+    if (timeLeft(time) <= 0) {
       const message = `${release} has used up the time: try again`;
       throw new UnavailableError(message, { code: "unavailable" });
     }
@@ -171,7 +188,7 @@ class Acquirer {
    * @returns {Promise<Reply>}
    */
   async #obtain(claim, terms, time, ticket) {
-    const { started, wait, signal } = time;
+    const { signal } = time;
     const { owner, due } = terms;
     const { names } = claim;
     const [name] = names;
@@ -210,7 +227,7 @@ class Acquirer {
       // A grant that is over already is no use, and is in the next one's way.
       await leftovers.cancelAll(reply.answer);
       signal?.throwIfAborted();
-      if (performance.now() - started >= wait + this.#cluster.timeout) {
+      if (timeLeft(time) <= 0) {
         const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
         throw new UnavailableError(message, { code: "unavailable" });
       }
@@ -245,6 +262,11 @@ class Acquirer {
       throw signal?.aborted ? signal.reason : error;
     }
   }
+}
+
+/** @param {Time} time */
+function timeLeft({ started, wait, timeout }) {
+  return started + wait + timeout - performance.now();
 }
 
 /**

@@ -3,7 +3,9 @@
 
 "use strict";
 
-const { http, https, performance } = require("./builtins.js");
+const { http, https, performance, setTimeout } = require("./builtins.js");
+const { spareLastDescriptors } = require("./descriptors.js");
+const { HostName } = require("./host-name.js");
 
 /** @typedef {import("node:tls").SecureContext} SecureContext */
 
@@ -15,6 +17,11 @@ const BATCH_PAUSE = 10_000;
 // Nodes close a connection after 75 s of silence, and proxies after a minute.
 const IDLE_MAX = 30_000;
 const IDLE_CONNECTIONS_MAX = 64;
+// How often a client that sends requests looks up all its endpoints.
+const REFRESH_EVERY = 30_000;
+// It waits for this long first, so that the look-up of an endpoint that a short
+// script never needs can't delay its exit.
+const REFRESH_DELAY = 500;
 const SILENCE_MIN = 1_000;
 const SILENCE_MAX = 6_000;
 
@@ -39,17 +46,22 @@ class Address {
     this.origin = url.origin;
     // As `http.request` takes them, so that it parses no URL for each request.
     this.hostname = url.hostname.replace(/^\[|\]$/g, "");
+    this.resolver = new HostName(this.hostname);
     this.port = url.port === "" ? undefined : Number(url.port);
     this.prefix = url.pathname.replace(/\/+$/, "");
     this.isHint = source === "hint";
     this.isSecure = url.protocol === "https:";
     this.#ca = ca;
     // The agent unrefs idle sockets, so they don't keep the program running.
-    this.agent = this.newAgent({
+    const pooling = {
       keepAlive: true,
       timeout: IDLE_MAX,
       maxFreeSockets: IDLE_CONNECTIONS_MAX,
-    });
+    };
+    this.agent = this.newAgent(pooling);
+    // The waiters of a busy client have connections of their own, so that they
+    // take none away from renewals.
+    this.crowdAgent = spareLastDescriptors(this.newAgent(pooling));
   }
 
   /**
@@ -60,6 +72,7 @@ class Address {
   newAgent(options) {
     return new (this.isSecure ? https : http).Agent({
       ...options,
+      lookup: this.resolver.lookup,
       ...(this.#ca && { secureContext: this.#ca }),
     });
   }
@@ -98,7 +111,8 @@ class Address {
 
   /** Makes the next request use a new connection. */
   closeIdle() {
-    for (const socket of this.#idle) socket?.destroy();
+    const ofCrowd = Object.values(this.crowdAgent.freeSockets).flat();
+    for (const socket of [...this.#idle, ...ofCrowd]) socket?.destroy();
   }
 
   get #idle() {
@@ -119,6 +133,7 @@ class Addresses {
   #leader;
   /** @type {string | undefined} */
   #leaderHeader;
+  #refreshedAt = -Infinity;
   #ca;
 
   /**
@@ -173,6 +188,35 @@ class Addresses {
   failed(address) {
     address.failedAt = performance.now();
     if (!address.isHint) this.given = [...this.#without(address), address];
+  }
+
+  /**
+   * Puts an address last. It leads again only once a response says so, however
+   * late the next call comes.
+   *
+   * @param {Address} address
+   */
+  passOver(address) {
+    this.failed(address);
+    if (address === this.#leader) this.#leader = this.#leaderHeader = undefined;
+  }
+
+  /**
+   * Looks up all endpoints, unless that was done lately. After a failover, a
+   * client needs a node to which it has never connected.
+   *
+   * The names take turns. Two that hang would block the program's own look-ups.
+   */
+  refreshNames() {
+    if (performance.now() - this.#refreshedAt < REFRESH_EVERY) return;
+    this.#refreshedAt = Infinity;
+    const rest = [...this.given];
+    const next = () => {
+      const address = rest.shift();
+      if (address) address.resolver.refresh(() => setTimeout(next, 0).unref());
+      else this.#refreshedAt = performance.now();
+    };
+    setTimeout(next, REFRESH_DELAY).unref();
   }
 
   /** @param {string} header the leader's address, as our cluster names it */

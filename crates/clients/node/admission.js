@@ -8,6 +8,7 @@
 
 const { performance } = require("./builtins.js");
 const { UnavailableError } = require("./errors.js");
+const { LagMeter } = require("./lag.js");
 const { Limit } = require("./limit.js");
 const { Line } = require("./line.js");
 
@@ -22,6 +23,7 @@ const RELEASE_PLACES_MIN = 64;
 class Admission {
   limit = new Limit();
   acquires = new Line(() => this.limit.size);
+  lag = new LagMeter(() => this.acquires.hasQueue || this.#releases.hasQueue);
   /** The acquires that are queued here, have a place, or wait at a node. */
   open = 0;
   /**
@@ -38,13 +40,18 @@ class Admission {
    *
    * @template Result
    * @param {() => Promise<Result>} call
-   * @param {{ timeout: number, background?: boolean }} options
+   * @param {{ timeout: number, background?: boolean, mayBeLate?: boolean }} options
    */
-  async release(call, { timeout, background }) {
+  async release(call, { timeout, background, mayBeLate }) {
     const line = this.#releases;
-    const limit = Math.max(timeout, QUEUE_TIME_MIN);
-    if (!line.tryEnter() && !(await line.queue(limit, { background }))) {
-      throw unsent("releases", this.trouble);
+    if (!line.tryEnter()) {
+      this.lag.start();
+      const end = performance.now() + Math.max(timeout, QUEUE_TIME_MIN);
+      const before = this.lag.blocked;
+      const until = () => (mayBeLate ? end + this.lag.blocked - before : end);
+      if (!(await line.queue(until, { background }))) {
+        throw unsent("releases", this.trouble);
+      }
     }
     try {
       return await call();
@@ -62,6 +69,8 @@ class Ticket {
   #admission;
   /** @type {number | undefined} */
   #began;
+  /** What the lag meter showed when the present step began. */
+  #blockedBefore = 0;
 
   /** @param {Admission} admission */
   constructor(admission) {
@@ -71,21 +80,30 @@ class Ticket {
   }
 
   /**
-   * Waits for a place, if the ticket has got none at once.
+   * Waits for a place, if the ticket has got none at once. The caller's time
+   * doesn't run while the event loop is blocked: this resolves to how long that was.
    *
-   * @param {number} time how long the caller has in all
+   * @param {number} time how long the caller has left
    * @param {AbortSignal} [signal]
    */
   async queue(time, signal) {
-    const limit = Math.max(time - ANSWER_TIME, QUEUE_TIME_MIN);
-    this.hasPlace = await this.#admission.acquires.queue(limit, { signal });
+    const { acquires, lag } = this.#admission;
+    const until =
+      performance.now() + Math.max(time - ANSWER_TIME, QUEUE_TIME_MIN);
+    lag.start();
+    this.#blockedBefore = lag.blocked;
+    this.hasPlace = await acquires.queue(() => until + this.#blocked, {
+      signal,
+    });
     signal?.throwIfAborted();
     if (!this.hasPlace) throw unsent("acquires", this.#admission.trouble);
+    return this.#blocked;
   }
 
   /** Starts the clock. A wait for an earlier release is no slow answer. */
   begin() {
     this.#began = performance.now();
+    this.#blockedBefore = this.#admission.lag.blocked;
   }
 
   /** @param {string} trouble for the callers that are turned away */
@@ -102,7 +120,7 @@ class Ticket {
     if (!this.hasPlace || this.#began === undefined) return;
     const { limit, acquires } = this.#admission;
     if (grant) limit.noteGrant(grant);
-    limit.noteAnswer(this.#began, performance.now(), acquires);
+    limit.noteAnswer(this.#began, performance.now(), acquires, this.#blocked);
     this.#admission.trouble = undefined;
     this.#leave();
   }
@@ -110,7 +128,11 @@ class Ticket {
   /** Gives up the place, because the acquire has failed. */
   noteFailure() {
     if (this.hasPlace && this.#began !== undefined) {
-      this.#admission.limit.halveIfSlow(this.#began, performance.now());
+      this.#admission.limit.halveIfSlow(
+        this.#began,
+        performance.now(),
+        this.#blocked,
+      );
     }
     this.#leave();
   }
@@ -123,6 +145,10 @@ class Ticket {
   close() {
     this.#leave();
     this.#admission.open -= 1;
+  }
+
+  get #blocked() {
+    return this.#admission.lag.blocked - this.#blockedBefore;
   }
 
   #leave() {

@@ -16,9 +16,11 @@ const { clearImmediate, clearTimeout, setImmediate, setTimeout } = timers;
 module.exports = {
   asyncHooks: load?.("node:async_hooks") ?? require("node:async_hooks"),
   crypto: load?.("node:crypto") ?? require("node:crypto"),
+  dns: load?.("node:dns") ?? require("node:dns"),
   fs: load?.("node:fs") ?? require("node:fs"),
   http: load?.("node:http") ?? require("node:http"),
   https: load?.("node:https") ?? require("node:https"),
+  net: load?.("node:net") ?? require("node:net"),
   os: load?.("node:os") ?? require("node:os"),
   path: load?.("node:path") ?? require("node:path"),
   tls: load?.("node:tls") ?? require("node:tls"),

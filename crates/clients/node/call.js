@@ -30,6 +30,7 @@ const { refusal, UnavailableError } = require("./errors.js");
 const { Exchange } = require("./exchange.js");
 const { harmless } = require("./log.js");
 const { watchPulse } = require("./pulse.js");
+const { addAbortAction, removeAbortAction } = require("./signals.js");
 
 /**
  * @typedef {import("./addresses.js").Address} Address
@@ -54,6 +55,8 @@ const { watchPulse } = require("./pulse.js");
  * @property {boolean} [background] it doesn't keep the program running
  * @property {boolean} [isChore] a try that can't connect is closed early, since
  *   it would keep the program running
+ * @property {boolean} [mayBeLate] a release whose token nobody else can have. Its
+ *   time in the queue doesn't run while the event loop is blocked
  * @property {AbortSignal} [signal]
  * @property {(trouble: string) => void} [onTrouble] all endpoints have had some
  * @property {(verdict: Verdict) => void} [onFailure] a try has decided nothing
@@ -70,6 +73,7 @@ const { watchPulse } = require("./pulse.js");
  * @property {number} started
  * @property {number} wait how long it may wait for the lock
  * @property {boolean} waitsOn the call has more time to wait than this try
+ * @property {boolean} isBorrowing see `#mayBorrow`
  * @property {"young" | "slow" | "stale"} age
  * @property {(() => void)[]} timers
  */
@@ -80,6 +84,8 @@ const STALE = 6_000;
 const PAUSE_MIN = 50;
 // The longest wait of one try. Only its answer shows that its connection lives.
 const POLL_MAX = 5_000;
+// The same for a try that borrows a connection.
+const BRIEF_POLL = 5;
 // The same for a cluster that keeps no place after a poll. Proxies close
 // connections that are silent for a minute.
 const OLDER_WAIT_MAX = 50_000;
@@ -125,6 +131,8 @@ class Call {
   #triesFirst;
   /** @type {NodeJS.Timeout | undefined} */
   #pause;
+  /** Since when its tries get no file descriptor. */
+  #starvedAt = Infinity;
   #hasEnded = false;
   /** A release or break has heard `not_holder`, and waits for its other tries. */
   #isGone = false;
@@ -132,7 +140,10 @@ class Call {
   #resolve = () => {};
   /** @type {(error: unknown) => void} */
   #reject = () => {};
-  #onAbort = () => this.cancel(this.#options.signal?.reason);
+  #onAbort = () => {
+    this.#passOverSilentAddresses();
+    this.cancel(this.#options.signal?.reason);
+  };
   #onHint = () => this.#advance("after a pause");
 
   /**
@@ -155,7 +166,7 @@ class Call {
       // All endpoints have just failed others, such as this renewal's batch.
       if (options.persists && best.hasJustFailed)
         cluster.wantHint(this.#onHint);
-      options.signal?.addEventListener("abort", this.#onAbort);
+      addAbortAction(options.signal, this.#onAbort);
     });
   }
 
@@ -178,6 +189,20 @@ class Call {
     only.age = "slow";
     this.#start(only.address);
     return true;
+  }
+
+  /**
+   * Lets the next call start elsewhere, because callers may always leave before
+   * a try counts as slow. The silence of a wait says nothing. If its node hangs,
+   * the cancel that follows finds that out.
+   */
+  #passOverSilentAddresses() {
+    for (const { address, exchange, wait, started } of this.#open) {
+      const isWaiting = wait > 0 && exchange.mayHaveArrived;
+      if (!isWaiting && address.answeredAt < started) {
+        this.#cluster.addresses.passOver(address);
+      }
+    }
   }
 
   /** The lock that the answer must be about, if there is one. */
@@ -279,7 +304,9 @@ class Call {
       this.#advance("at once");
     };
     const rest = Math.min(...this.#restsUntil.values()) - performance.now();
-    const pause = Math.min(longest * (1 - Math.random() / 2), rest);
+    // The end of a wait gets its try, even if the timeout is short.
+    const untilEnd = this.#waitLeft || Infinity;
+    const pause = Math.min(longest * (1 - Math.random() / 2), rest, untilEnd);
     this.#pause = setTimeout(goOn, Math.max(1, pause));
     if (background) this.#pause.unref();
   }
@@ -301,7 +328,9 @@ class Call {
     const { query, background, isChore } = this.#options;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
     const { takesPolls } = this.#cluster;
-    const longest = takesPolls ? POLL_MAX : OLDER_WAIT_MAX;
+    const isBorrowing = waitLeft > 0 && this.#mayBorrow();
+    const usual = takesPolls ? POLL_MAX : OLDER_WAIT_MAX;
+    const longest = isBorrowing ? BRIEF_POLL : usual;
     const wait = this.#triesFirst ? 0 : Math.min(waitLeft, longest);
     const waitsOn = waitLeft > wait;
     const continued = (takesPolls && waitsOn) || undefined;
@@ -312,16 +341,26 @@ class Call {
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
     const body = isGreeting ? undefined : this.#body(wait, continued);
     const headers = this.#cluster.headers(this.#key);
+    const isInCrowd = wait > 0 && !isBorrowing && this.#options.ticket?.isBusy;
+    // The time to connect must not cost a waiter its place.
+    const content = body && (() => this.#withQueuedTime(body));
+    this.#cluster.addresses.refreshNames();
     /** @type {Try} */
     const attempt = {
       address,
-      exchange: new Exchange(address, path, { headers, body, background }),
+      exchange: new Exchange(address, path, {
+        headers,
+        content,
+        background,
+        isInCrowd,
+      }),
       isGreeting,
       key: this.#key,
       body,
       started: performance.now(),
       wait,
       waitsOn,
+      isBorrowing,
       age: "young",
       timers: [],
     };
@@ -337,14 +376,31 @@ class Call {
   }
 
   /**
+   * Whether a waiter that gets no file descriptor may ask briefly on an ordinary
+   * connection. Its lock could otherwise lie free for ever. One waiter does so at
+   * a time, or one per second while no answer comes.
+   */
+  #mayBorrow() {
+    const since = Math.max(this.#starvedAt, this.#cluster.borrowedAt);
+    if (performance.now() < since + PATIENCE) return false;
+    this.#cluster.borrowedAt = performance.now();
+    return true;
+  }
+
+  /**
    * @param {number} wait
    * @param {true | undefined} continued an older node refuses even `false`
    */
   #body(wait, continued) {
     const { body, queues } = this.#options;
     if (!queues) return body;
-    const queued = Math.floor(this.#elapsed);
-    return { ...body, wait_ms: wait, queued_ms: queued, continued };
+    return { ...body, wait_ms: wait, continued };
+  }
+
+  /** @param {Json} body */
+  #withQueuedTime(body) {
+    if (!this.#options.queues) return body;
+    return { ...body, queued_ms: Math.floor(this.#elapsed) };
   }
 
   /** @param {Try} attempt */
@@ -388,7 +444,7 @@ class Call {
    * @param {Record<string, string>} headers
    */
   #watchWait(attempt, headers) {
-    const { address, wait, timers } = attempt;
+    const { address, exchange, wait, timers } = attempt;
     const abandoned = this.#abandonedWaits.get(address) ?? 0;
     /** @param {string} trouble */
     const abandon = (trouble) => {
@@ -404,6 +460,13 @@ class Call {
     const limit = isPoll && soon < this.#timeLeft ? soon : wait + STALE;
     const trouble = `no answer within ${Math.round(limit)} ms`;
     timers.push(afterTurns(limit, () => abandon(trouble)));
+    // A node that takes no connection is left without sitting out the wait.
+    const checkConnection = () => {
+      if (!exchange.isConnected) abandon("no connection");
+    };
+    timers.push(
+      afterTurns(PATIENCE + address.silenceMax(abandoned), checkConnection),
+    );
     if (isPoll) return;
     const onSilence = () => abandon("it stopped answering");
     timers.push(watchPulse(address, { headers, abandoned }, onSilence));
@@ -435,6 +498,17 @@ class Call {
       if (found.answer && isOurs) this.#options.onStray?.(found.answer);
       return;
     }
+    if (attempt.isBorrowing) this.#cluster.borrowedAt = -Infinity;
+    if ("code" in outcome && outcome.code === "EMFILE") {
+      // The lack of file descriptors says nothing about the address.
+      this.#starvedAt = Math.min(this.#starvedAt, performance.now());
+      this.#options.onFailure?.(found);
+      this.#note(address, found, -Infinity);
+      // Hundreds of waiters may fail like this, and must not keep the loop busy.
+      if (attempt.wait > 0) this.#rounds = Infinity;
+      return this.#pauseRound();
+    }
+    this.#starvedAt = Infinity;
     const verdict = this.#cluster.learn(address, found);
     const { answer, error, cluster } = verdict;
     if (exchange.hasHead && attempt.wait === 0) {
@@ -567,12 +641,20 @@ class Call {
    * @param {Try} attempt
    * @param {Verdict} verdict
    */
-  #takeTrouble({ address, exchange, isGreeting, age }, verdict) {
+  #takeTrouble(attempt, verdict) {
+    const { address, exchange, isGreeting, age, started, wait } = attempt;
     if (!isGreeting && exchange.mayHaveArrived && !verdict.isUnchanged) {
       this.mayHaveTakenEffect = true;
     }
     if (exchange.wasIdle && age === "young") {
       address.closeIdle();
+      return this.#start(address);
+    }
+    // Only a blocked event loop keeps a try young for so long. A node closes a
+    // new connection on which no request comes, so that is not its failure.
+    const wasBlocked =
+      age === "young" && performance.now() - started > wait + STALE;
+    if (wasBlocked && exchange.isConnected && !exchange.hasHead) {
       return this.#start(address);
     }
     // After a good handshake, the scheme and the certificate are right.
@@ -626,7 +708,7 @@ class Call {
   #end() {
     this.#hasEnded = true;
     clearTimeout(this.#pause);
-    this.#options.signal?.removeEventListener("abort", this.#onAbort);
+    removeAbortAction(this.#options.signal, this.#onAbort);
     this.#cluster.forgetHint(this.#onHint);
     for (const attempt of this.#open) this.#close(attempt);
   }

@@ -10,6 +10,7 @@
 const { setTimeout } = require("./builtins.js");
 const { now } = require("./clock.js");
 const { UnavailableError } = require("./errors.js");
+const { outsideTask } = require("./task.js");
 
 /**
  * @typedef {import("./call.js").CallOptions} CallOptions
@@ -53,7 +54,7 @@ class Chores {
   add(path, options, onRefusal) {
     if (this.#queue.size >= QUEUE_MAX) return;
     this.#queue.add({ path, options, since: now(), onRefusal });
-    if (!this.#isWorking) this.#work();
+    if (!this.#isWorking) outsideTask(() => this.#work());
   }
 
   /** Runs until the queue is empty. */

@@ -11,6 +11,7 @@ const {
   setImmediate,
   setTimeout,
 } = require("./builtins.js");
+const { addAbortAction, removeAbortAction } = require("./signals.js");
 
 // A request on a new TLS connection needs about five turns of the event loop.
 const TURNS_MIN = 8;
@@ -83,12 +84,12 @@ function endsWithin(work, limit, signal) {
     /** @param {boolean} hasEnded */
     const end = (hasEnded) => {
       clearTimeout(timer);
-      signal?.removeEventListener("abort", stop);
+      removeAbortAction(signal, stop);
       resolve(hasEnded);
     };
     // The timer also keeps the program running for work in the background.
     const timer = setTimeout(stop, Math.max(0, limit));
-    signal?.addEventListener("abort", stop);
+    addAbortAction(signal, stop);
     work.then(() => end(true));
   });
 }

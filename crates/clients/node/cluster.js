@@ -34,6 +34,8 @@ class Cluster {
   /** @type {Chores} */
   chores = new Chores(this);
   refusedPollAt = -Infinity;
+  /** When a waiter borrowed a connection that it has not given back yet. */
+  borrowedAt = -Infinity;
   /** @type {Set<() => void>} */
   #hintWanted = new Set();
   /** @type {{ hint: Address, exchange: Exchange } | undefined} */
@@ -86,8 +88,8 @@ class Cluster {
   callInTurn(path, options) {
     const started = performance.now();
     const call = () => this.call(path, { ...options, started });
-    const { timeout = this.timeout, background } = options;
-    return this.admission.release(call, { timeout, background });
+    const { timeout = this.timeout, background, mayBeLate } = options;
+    return this.admission.release(call, { timeout, background, mayBeLate });
   }
 
   /**

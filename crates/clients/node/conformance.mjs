@@ -87,11 +87,15 @@ const operations = {
     crowds.delete(prefix);
     for (const lock of crowd) await lock.release();
   },
-  async burst({ prefix, count, ...rest }) {
+  async burst({ prefix, count, locks = count, block = 0, ...rest }) {
     const tally = { done: 0, unsent: 0 };
     const call = async (_, number) => {
       try {
-        const lock = await client.lock(`${prefix}${number}`, lockOptions(rest));
+        const lock = await client.lock(
+          `${prefix}${number % locks}`,
+          lockOptions(rest),
+        );
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms(block));
         await lock.release().then(() => (tally.done += 1), kind);
       } catch (error) {
         const isUnavailable = kind(error) === "unavailable";
@@ -187,6 +191,7 @@ async function perform(op, request) {
       answer.name = error.lockName;
       answer.fences = fences(error.holders);
       answer.already_done = error instanceof AlreadyDoneError;
+      answer.paused = error.paused;
       answer.period = error.period;
       answer.holder_period = error.holderPeriod;
       answer.success_fence = error.lastSuccess?.fence;

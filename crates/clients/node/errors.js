@@ -63,6 +63,7 @@ function refusal(error, asked, pool) {
     holderCount: lock.holder_count,
     permitsTaken: lock.permits_taken,
     expiresIn: left.length > 0 ? Math.max(...left) : undefined,
+    ...(error.paused && { paused: pauseReason(error) }),
     ...(error.period && { period: new Date(error.period) }),
     ...(error.holder_period && { holderPeriod: new Date(error.holder_period) }),
   });
@@ -80,10 +81,12 @@ function alreadyDone(error) {
     lastSuccess: error.last_success,
     lateBy: error.late_ms,
     otherSchedule: error.other_schedule,
-    paused: error.paused
-      ? error.paused.reason || "no reason was given"
-      : undefined,
+    paused: pauseReason(error),
   });
+}
+
+function pauseReason({ paused }) {
+  return paused ? paused.reason || "no reason was given" : undefined;
 }
 
 exports.AlreadyDoneError = AlreadyDoneError;

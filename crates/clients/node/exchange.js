@@ -2,7 +2,7 @@
 
 "use strict";
 
-const { http, https } = require("./builtins.js");
+const { http, https, net, tls } = require("./builtins.js");
 const { now } = require("./clock.js");
 
 const BODY_BYTES_MAX = 32 * 1024 * 1024;
@@ -37,17 +37,19 @@ class Exchange {
    * @param {string} path
    * @param {object} options
    * @param {Record<string, string>} [options.headers]
-   * @param {object} [options.body] makes it a POST
+   * @param {() => object} [options.content] makes it a POST. It is called once
+   *   there is a connection
+   * @param {boolean} [options.isInCrowd] it waits for a lock beside many others
    * @param {boolean} [options.background] don't keep the program running
    */
-  constructor(address, path, { headers, body, background }) {
-    const { isSecure, agent, hostname, port, prefix } = address;
+  constructor(address, path, { headers, content, background, isInCrowd }) {
+    const { isSecure, hostname, port, prefix } = address;
     const request = (isSecure ? https : http).request({
       hostname,
       port,
       path: prefix + path,
-      agent,
-      method: body ? "POST" : "GET",
+      agent: isInCrowd ? address.crowdAgent : address.agent,
+      method: content ? "POST" : "GET",
       headers: {
         "content-type": "application/json",
         "accept-encoding": "identity",
@@ -55,16 +57,25 @@ class Exchange {
       },
     });
     this.#request = request;
+    const send = () => {
+      if (request.socket?.destroyed) return;
+      this.mayHaveArrived = true;
+      if (request.writableEnded) return;
+      request.end(content && JSON.stringify(content()));
+    };
     request.on("socket", (socket) => {
       if (background) socket.unref();
-      this.isConnected = this.mayHaveArrived = request.reusedSocket;
-      if (request.reusedSocket) return;
+      this.isConnected = request.reusedSocket;
+      if (request.reusedSocket) return send();
       for (const step of ["lookup", "connect", "secureConnect"]) {
         socket.once(step, () => (this.steps += 1));
       }
       socket.once("connect", () => (this.isConnected = true));
       const ready = isSecure ? "secureConnect" : "connect";
-      socket.once(ready, () => (this.mayHaveArrived = true));
+      socket.once(ready, send);
+      // A socket of an HTTP mock, such as nock's, connects only after the request.
+      if (socket.constructor !== (isSecure ? tls.TLSSocket : net.Socket))
+        send();
     });
     this.outcome = new Promise((resolve) => {
       request.on("error", resolve);
@@ -73,7 +84,6 @@ class Exchange {
       });
       request.on("response", (response) => this.#read(response, resolve));
     });
-    request.end(body && JSON.stringify(body));
   }
 
   /** After a failure: whether the other side may have closed it while idle. */

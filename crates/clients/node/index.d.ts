@@ -542,6 +542,8 @@ export class HeldError extends LocksteadError {
   readonly period?: Date;
   /** With a `schedule`: the period that the holder runs, if it runs one. */
   readonly holderPeriod?: Date;
+  /** Why an operator has paused the lock, if so. Nobody else gets it either. */
+  readonly paused?: string;
 }
 
 /**

@@ -9,13 +9,10 @@ const SIZE_FIRST = 64;
 const SIZE_MAX = 2_048;
 // One quick answer adds this, so the limit grows by a quarter in a round trip.
 const STEP = 0.25;
-// An answer may always take this much longer than the quickest one.
-const DELAY_MIN = 100;
-// The quickest time rises this many times slower than the clock, so that a
-// longer route becomes normal.
-const FORGETTING = 50;
-// That rise ends here. Otherwise a lasting overload would become normal too.
-const FORGOTTEN_MAX = 500;
+// An answer may always take this long. That leaves room for a route that gets
+// longer, and is well below the second after which a request is sent again. On
+// very long links, it may take 1.5 times as long as the quickest one.
+const SLOW_FROM = 500;
 // An answer may take this many commits more. On a slow disk an acquire waits
 // for earlier commits too, however few are under way.
 const COMMITS_PER_ANSWER = 3;
@@ -24,10 +21,8 @@ const COMMIT_MAX = 400;
 
 class Limit {
   size = SIZE_FIRST;
-  /** The shortest time of the recent answers. */
-  #quickest = 0;
   /** @type {number | undefined} */
-  #answeredAt;
+  #quickest;
   #halvedAt = -Infinity;
   #commit = 0;
 
@@ -48,38 +43,37 @@ class Limit {
    * @param {number} began when the acquire began
    * @param {number} at when it was answered
    * @param {{ hasQueue: boolean }} line
+   * @param {number} blocked see `halveIfSlow`
    */
-  noteAnswer(began, at, { hasQueue }) {
+  noteAnswer(began, at, { hasQueue }, blocked = 0) {
     const took = at - began;
-    if (this.#answeredAt === undefined || took <= this.#quickest) {
-      this.#quickest = took;
-    } else {
-      const risen = this.#quickest + (at - this.#answeredAt) / FORGETTING;
-      const capped = Math.min(took, risen, FORGOTTEN_MAX);
-      this.#quickest = Math.max(this.#quickest, capped);
-    }
-    this.#answeredAt = at;
-    if (this.halveIfSlow(began, at)) return;
-    if (hasQueue || this.size < SIZE_FIRST) {
+    this.#quickest = Math.min(this.#quickest ?? took, took);
+    if (this.#isSlow(took)) {
+      this.halveIfSlow(began, at, blocked);
+    } else if (hasQueue || this.size < SIZE_FIRST) {
       this.size = Math.min(this.size + STEP, SIZE_MAX);
     }
   }
 
   /**
-   * Says whether an acquire was slow. All that were under way together halve
-   * the limit only once.
+   * All acquires that were under way together halve the limit only once.
    *
    * @param {number} began
    * @param {number} at when it was answered, or failed
+   * @param {number} blocked for how long the event loop was blocked meanwhile,
+   *   which is not the cluster's fault
    */
-  halveIfSlow(began, at) {
-    const allowed = this.#quickest + Math.max(DELAY_MIN, this.#quickest / 2);
-    const isSlow = at - began > allowed + COMMITS_PER_ANSWER * this.#commit;
-    if (isSlow && began >= this.#halvedAt) {
+  halveIfSlow(began, at, blocked) {
+    if (this.#isSlow(at - began - blocked) && began >= this.#halvedAt) {
       this.size = Math.max(this.size / 2, SIZE_MIN);
       this.#halvedAt = at;
     }
-    return isSlow;
+  }
+
+  /** @param {number} took */
+  #isSlow(took) {
+    const allowed = Math.max(SLOW_FROM, 1.5 * (this.#quickest ?? 0));
+    return took > allowed + COMMITS_PER_ANSWER * this.#commit;
   }
 }
 

@@ -5,8 +5,9 @@
 
 "use strict";
 
-const { clearTimeout, setTimeout } = require("./builtins.js");
+const { clearTimeout, performance, setTimeout } = require("./builtins.js");
 const { TIMER_MAX } = require("./clock.js");
+const { addAbortAction, removeAbortAction } = require("./signals.js");
 
 class Line {
   #size;
@@ -23,6 +24,10 @@ class Line {
     return this.#queue.size > 0;
   }
 
+  get isEmpty() {
+    return this.#taken === 0;
+  }
+
   /** Takes a place if one is free, and says whether it has. */
   tryEnter() {
     if (this.hasQueue || !this.#hasRoom) return false;
@@ -34,11 +39,11 @@ class Line {
    * Queues after `tryEnter` has failed. Says whether the caller has got a place
    * before the time limit or an abort.
    *
-   * @param {number} limit
+   * @param {() => number} until the time limit, by performance.now(). It may rise
    * @param {{ signal?: AbortSignal, background?: boolean }} options
    * @returns {Promise<boolean>}
    */
-  queue(limit, { signal, background }) {
+  queue(until, { signal, background }) {
     return new Promise((resolve) => {
       if (signal?.aborted) return resolve(false);
       const admit = () => end(true);
@@ -47,13 +52,20 @@ class Line {
       const end = (hasPlace) => {
         this.#queue.delete(admit);
         clearTimeout(timer);
-        signal?.removeEventListener("abort", stop);
+        removeAbortAction(signal, stop);
         resolve(hasPlace);
       };
-      const timer = setTimeout(stop, Math.min(limit, TIMER_MAX));
-      if (background) timer.unref();
-      signal?.addEventListener("abort", stop);
+      /** @type {NodeJS.Timeout | undefined} */
+      let timer;
+      const checkTime = () => {
+        const left = Math.ceil(until() - performance.now());
+        if (left <= 0) return stop();
+        timer = setTimeout(checkTime, Math.min(left, TIMER_MAX));
+        if (background) timer.unref();
+      };
+      addAbortAction(signal, stop);
       this.#queue.add(admit);
+      checkTime();
     });
   }
 

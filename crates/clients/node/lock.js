@@ -115,7 +115,9 @@ class Lock {
       } else if (lease.isKeepTried) {
         await this.#keep(keep, left, validFor);
       } else {
-        const options = { body: { ...lease.proof, result }, done: {} };
+        const body = { ...lease.proof, result };
+        const mayBeLate = lease.holding.claim.owner === undefined;
+        const options = { body, done: {}, mayBeLate };
         const send = () => this.#cluster.callInTurn(RELEASE, options);
         await lease.holding.release(send, lease.deadline);
       }

@@ -9,6 +9,7 @@ const { clearTimeout, performance, setTimeout } = require("./builtins.js");
 const { Call } = require("./call.js");
 const { now } = require("./clock.js");
 const { Schedule } = require("./schedule.js");
+const { outsideTask } = require("./task.js");
 
 /** @typedef {import("./lease.js").Lease} Lease */
 
@@ -130,7 +131,9 @@ class Renewer {
     clearTimeout(this.#timer);
     this.#wakesAt = at;
     const pause = Math.max(1, Math.ceil(at - time));
-    this.#timer = setTimeout(() => this.#wake(), pause).unref();
+    this.#timer = outsideTask(() =>
+      setTimeout(() => this.#wake(), pause).unref(),
+    );
   }
 
   /**

@@ -11,6 +11,27 @@ const { asyncHooks, util } = require("./builtins.js");
 const storage = new asyncHooks.AsyncLocalStorage();
 let running = 0;
 
+class Context extends asyncHooks.AsyncResource {
+  /** Jest would otherwise report it as an open handle. */
+  hasRef() {
+    return false;
+  }
+}
+
+// The async context in which this package was loaded.
+const outside = new Context("lockstead");
+
+/**
+ * Starts work that serves all callers. Otherwise it would inherit the async
+ * context of one of them, and show up in the trace of that request for good.
+ *
+ * @template Result
+ * @param {() => Result} start
+ */
+function outsideTask(start) {
+  return outside.runInAsyncScope(start);
+}
+
 /**
  * Runs `work` as a task that holds this lease too.
  *
@@ -77,5 +98,6 @@ function leasesOfTask() {
 }
 
 exports.claimsOfTask = claimsOfTask;
+exports.outsideTask = outsideTask;
 exports.requireFinished = requireFinished;
 exports.runHolding = runHolding;

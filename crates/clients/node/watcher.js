@@ -11,6 +11,7 @@ const { refusal, UnavailableError } = require("./errors.js");
 const { decode, LineTooLongError, Parser } = require("./events.js");
 const { harmless } = require("./log.js");
 const { SILENCE_MAX, Stream } = require("./stream.js");
+const { addAbortAction, removeAbortAction } = require("./signals.js");
 
 /**
  * @typedef {import("./addresses.js").Address} Address
@@ -76,7 +77,7 @@ class Watcher {
     const { length } = this.#endpoints;
     const onAbort = () => this.#interrupt();
     this.#deadline = performance.now() + this.#cluster.timeout;
-    this.#signal?.addEventListener("abort", onAbort);
+    addAbortAction(this.#signal, onAbort);
     try {
       // A random start spreads the watchers.
       for (let turn = Math.floor(Math.random() * length); ; turn++) {
@@ -89,7 +90,7 @@ class Watcher {
         if (++this.#failures % length === 0) await this.#pause();
       }
     } finally {
-      this.#signal?.removeEventListener("abort", onAbort);
+      removeAbortAction(this.#signal, onAbort);
     }
   }
 

@@ -1,0 +1,44 @@
+// The bound on the callers with the same request that wait at the nodes, where
+// each needs a connection. Further callers queue here, in order.
+
+"use strict";
+
+const { Line } = require("./line.js");
+
+const WAITERS_MAX = 128;
+
+class Waiters {
+  /** @type {Map<string, Line>} */
+  #lines = new Map();
+
+  /**
+   * Runs an acquire at its turn, or else at the end of its wait: only a node can
+   * say that the lock is held.
+   *
+   * @template Result
+   * @param {import("./claim.js").Claim} claim
+   * @param {import("./options.js").Terms} terms
+   * @param {number} waitEnd by performance.now()
+   * @param {() => Promise<Result>} acquire
+   */
+  async run(claim, { due, unlessDone, signal }, waitEnd, acquire) {
+    const { names, isPool, permits, limit, owner } = claim;
+    const locks = [[...names].sort(), isPool, permits, limit];
+    // With the owner, a nested acquire never queues behind callers that wait for
+    // its lock.
+    const key = JSON.stringify([locks, owner, due?.schedule, unlessDone]);
+    const line = this.#lines.get(key) ?? new Line(() => WAITERS_MAX);
+    this.#lines.set(key, line);
+    if (!line.tryEnter() && !(await line.queue(() => waitEnd, { signal }))) {
+      return acquire();
+    }
+    try {
+      return await acquire();
+    } finally {
+      line.leave();
+      if (line.isEmpty) this.#lines.delete(key);
+    }
+  }
+}
+
+exports.Waiters = Waiters;
