@@ -53,7 +53,7 @@ class Conformance
     when 'lock_many' then lock_many(request[:prefix], request[:count], options)
     when 'held_many' then { held: @many.fetch(request[:prefix]).count(&:held?) }
     when 'unlock_many' then @many.delete(request[:prefix]).each(&:release).then { {} }
-    when 'burst' then burst(request[:prefix], request[:count], options)
+    when 'burst' then burst(request[:prefix], request[:count], request[:locks] || request[:count], options)
     when 'unlock' then unlock(@locks.delete(guard), request) || {}
     when 'join' then @background.value
     when 'nest' then take(name, request[:outer]) { take(name, request[:inner]) { {} } }
@@ -94,9 +94,10 @@ class Conformance
   def held(error)
     answer = { error: 'held', message: error.message, name: error.name, fences: fences(error.holders),
                period: error.period&.iso8601(3), holder_period: error.holder_period&.iso8601(3) }
+    answer[:paused] = error.paused if error.respond_to?(:paused)
     return answer unless error.is_a?(Lockstead::AlreadyDone)
 
-    answer.update(already_done: true, success_fence: error.last_success&.fetch(:fence), paused: error.paused)
+    answer.update(already_done: true, success_fence: error.last_success&.fetch(:fence))
   end
 
   def job(record)
@@ -122,9 +123,9 @@ class Conformance
     {}
   end
 
-  # Starts all its callers at once. Each takes a lock of its own, and releases it.
-  def burst(prefix, count, options)
-    callers = Array.new(count) { |number| Thread.new { cycle("#{prefix}#{number}", options) } }
+  # Starts all its callers at once. Each takes one of so many locks, and releases it.
+  def burst(prefix, count, locks, options)
+    callers = Array.new(count) { |number| Thread.new { cycle("#{prefix}#{number % locks}", options) } }
     { done: 0, unsent: 0, **callers.filter_map(&:value).tally }
   end
 
@@ -166,4 +167,10 @@ end
 conformance = Conformance.new
 $stdin.set_encoding(Encoding::UTF_8)
 $stdout.sync = true
-$stdin.each_line { |line| puts JSON.generate(conformance.answer(JSON.parse(line, symbolize_names: true))) }
+parent = Process.pid
+# The child answers the present request and ends. Then the parent goes on.
+trap('USR1') { fork&.then { Process.wait(_1) } }
+$stdin.each_line do |line|
+  puts JSON.generate(conformance.answer(JSON.parse(line, symbolize_names: true)))
+  exit!(0) if Process.pid != parent
+end

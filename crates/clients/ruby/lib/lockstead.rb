@@ -17,9 +17,11 @@ module Lockstead
     attr_reader :holder_count, :permits_taken
     # With a +schedule+: when the period began that you asked for, and the one that the holder runs, if it runs one.
     attr_reader :period, :holder_period
+    # Why an operator has paused the lock or the job; nil if neither is paused. In a pause nobody does the work.
+    attr_reader :paused
 
     def initialize(message = nil, holders: [], name: nil, holder_count: holders.size, permits_taken: holders.size,
-                   period: nil, holder_period: nil)
+                   period: nil, holder_period: nil, paused: nil)
       super(message)
       @name = name
       @holders = holders
@@ -27,6 +29,7 @@ module Lockstead
       @permits_taken = permits_taken
       @period = period
       @holder_period = holder_period
+      @paused = paused
     end
 
     # In how many seconds the lock is free at the latest if nobody renews it; nil if that isn't known.
@@ -40,15 +43,13 @@ module Lockstead
     # When the next period begins.
     attr_reader :next_period
     # The run that succeeded, as the API says it: +:fence+, +:period+, +:started_at+, +:duration_ms+ and +:host+.
+    # It is nil if the job is paused.
     attr_reader :last_success
-    # Why an operator has paused the job; nil if it is not paused. A paused job has no +last_success+ here.
-    attr_reader :paused
 
     def initialize(message = nil, name: nil, period: nil, next_period: nil, last_success: nil, paused: nil)
-      super(message, name:, period:)
+      super(message, name:, period:, paused:)
       @next_period = next_period
       @last_success = last_success
-      @paused = paused
     end
   end
 
@@ -98,10 +99,12 @@ require_relative 'lockstead/exit_watch'
 require_relative 'lockstead/head'
 require_relative 'lockstead/held_message'
 require_relative 'lockstead/hold'
+require_relative 'lockstead/host_name'
 require_relative 'lockstead/host_zone'
 require_relative 'lockstead/inbox'
 require_relative 'lockstead/input'
 require_relative 'lockstead/job_warnings'
+require_relative 'lockstead/lag_meter'
 require_relative 'lockstead/late_releases'
 require_relative 'lockstead/lease'
 require_relative 'lockstead/leftovers'
@@ -128,6 +131,7 @@ require_relative 'lockstead/try'
 require_relative 'lockstead/version'
 require_relative 'lockstead/wait_plan'
 require_relative 'lockstead/wait_watch'
+require_relative 'lockstead/waiters'
 require_relative 'lockstead/watch'
 require_relative 'lockstead/watcher'
 require_relative 'lockstead/worker'

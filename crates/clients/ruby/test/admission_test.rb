@@ -36,7 +36,7 @@ class AdmissionTest < TestCase
     first, = fill
     order = []
     callers = Array.new(3) { |number| queue_up { Ticket.new(@admission).run(Float::INFINITY) { order << number } } }
-    eventually('the client is idle') { idle? }
+    eventually('only the lag meter runs') { (Thread.list - @threads_before).one? { _1.inspect.include?(LIB) } }
     @admission.acquires.leave(first)
     callers.each(&:join)
     assert_equal [0, 1, 2], order

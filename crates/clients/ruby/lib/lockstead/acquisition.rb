@@ -58,10 +58,14 @@ module Lockstead
     private
 
     # Runs the block in the background, once the client has a place for it. The time until then counts as waiting.
-    def in_turn(&)
+    def in_turn
       @start = Lockstead.now
-      @give_up = @start + @wait + @cluster.timeout
-      @ticket.run(@give_up, &)
+      wait_end = @start + @wait
+      key = @fields.values_at(*Waiters::KEY) if @wait.positive?
+      @ticket.run(wait_end + @cluster.timeout, key:, wait_end:) do |give_up|
+        @give_up = give_up
+        yield
+      end
     end
 
     # Gives back what there is to give back, or waits until another thread has done that.
@@ -143,7 +147,7 @@ module Lockstead
     def ask_until_granted(queued)
       begin_request_id
       tries_first = @ticket.busy?
-      while (answer = ask(plan = WaitPlan.new(queued, polls: @cluster.takes_polls?, tries_first:)))
+      while (answer = ask(plan = WaitPlan.new(queued, polls: @cluster.takes_polls?, tries_first:, busy: @ticket.busy?)))
         continued = plan.continued?(answer.sent)
         @leftovers.has_place = continued && answer.code == 'held' if DECIDED.include?(answer.code)
         JobWarnings.pass_on(@cluster.log, @terms.name, answer.warnings)

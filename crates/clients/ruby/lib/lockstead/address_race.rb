@@ -8,8 +8,8 @@ module Lockstead
     HEAD_START = 0.25
 
     # The first address that answers, or the only one that has not failed. +limit+ is in seconds, or nil.
-    def self.winner(host, port, limit)
-      race = new(Addrinfo.getaddrinfo(host, port, nil, :STREAM))
+    def self.winner(addresses, limit)
+      race = new(addresses)
       race.run(limit && (Lockstead.now + limit)).ip_address
     ensure
       race&.close

@@ -14,12 +14,15 @@ module Lockstead
 
     # The mutex of +acquires+ guards the changes of +limit+.
     attr_reader :acquires, :limit
+    attr_reader :lag, :waiters
     # The latest trouble of an acquire since the last answer, in words.
     attr_writer :trouble
 
     def initialize
       @limit = Limit.new
       @acquires = Line.new { @limit.size }
+      @lag = LagMeter.new { @acquires.queue? }
+      @waiters = Waiters.new
       # With more places than the acquires have, releases keep up with the grants.
       @releases = Line.new { [2 * @limit.size, RELEASE_PLACES_MIN].max }
       @mutex = Mutex.new

@@ -57,8 +57,7 @@ module Lockstead
 
     # The error for the job +name+, if this is +already_done+.
     def already_done(name)
-      run, pause = body[:error].values_at(:last_success, :paused).map { _1 if _1.is_a?(Hash) }
-      paused = pause[:reason].to_s if pause
+      run = body[:error][:last_success].then { _1 if _1.is_a?(Hash) }
       message = paused ? HeldMessage.paused(name, paused) : HeldMessage.already_done(name, body[:error][:period], run)
       AlreadyDone.new(message, name:, period: time(:period), next_period: time(:next_period), last_success: run,
                                paused:)
@@ -83,10 +82,13 @@ module Lockstead
 
     private
 
+    # The reason of the pause that a refusal names; nil without one.
+    def paused = body[:error][:paused].then { _1[:reason].to_s if _1.is_a?(Hash) }
+
     def held(message)
       details = body[:error].slice(:name, :holders, :holder_count, :permits_taken).compact
       details.update(period: time(:period), holder_period: time(:holder_period))
-      Held.new(HeldMessage.of(details, message), **details)
+      Held.new(HeldMessage.of(details, message), **details, paused:)
     end
   end
   private_constant :Answer

@@ -51,6 +51,7 @@ module Lockstead
 
         @bell.wait_until(wake_at)
       end
+      pass_over_silent_nodes
       hear_out
     ensure
       close
@@ -128,6 +129,7 @@ module Lockstead
     def collect
       while (try = @tries.find(&:outcome))
         forget(try)
+        @cluster.end_borrowing if @request.plan&.borrowing
         outcome = try.outcome
         next failed(try, outcome) if outcome.is_a?(Trouble)
         next ask_again(try.node) if another_key?(try)
@@ -136,6 +138,15 @@ module Lockstead
         close
         outcome.unsure = unsure?
         return outcome
+      end
+    end
+
+    # Lets the next call start elsewhere, because callers may always leave before a try counts as slow. The silence of a
+    # wait says nothing. If its node hangs, the cancel that follows finds that out.
+    def pass_over_silent_nodes
+      @tries.each do |try|
+        waiting = try.wait.positive? && try.sent
+        @cluster.pass_over(try.node) if !waiting && !try.heard? && try.node.answered_at < try.started
       end
     end
 
@@ -170,7 +181,7 @@ module Lockstead
     def failed(try, trouble)
       @unsure ||= try.may_have_taken_effect?
       if trouble.kind == :stale
-        try.node.pool.close_older_than(Float::INFINITY)
+        try.node.close_idle
         ask_again(try.node)
       else
         note(try.node, trouble)
@@ -188,7 +199,12 @@ module Lockstead
     end
 
     def note(node, trouble)
-      node.failed
+      if trouble.kind == :local
+        @starved_at ||= Lockstead.now
+      else
+        @starved_at = nil
+        node.failed
+      end
       @troubles[node] = trouble if @cluster.given?(node)
       @on_trouble&.call(self.trouble)
       @cluster.log.debug("#{@request} at #{node.url}: #{trouble.message}")
@@ -221,7 +237,7 @@ module Lockstead
 
       abandon(try)
       # Behind one address, any idle connection may lead to the same dead host.
-      try.node.pool.close_older_than(Float::INFINITY)
+      try.node.close_idle
       note(try.node, trouble)
       @wait_factors[try.node] = [@wait_factors[try.node] * 2, GRACE].min
       @next_at = now
@@ -300,6 +316,7 @@ module Lockstead
     def start(node, now)
       # All endpoints have just failed others, such as this renewal's batch.
       want_hint if @persistent && @latest.nil? && node.avoided?
+      @request.plan&.borrowing = @starved_at && @cluster.borrow?(@starved_at)
       fresh = @tries.any? { |try| try.node == node }
       @latest = Try.new(@cluster, node, @request, @bell, fresh:, workers: @workers)
       @tries << @latest

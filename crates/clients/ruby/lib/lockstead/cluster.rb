@@ -10,6 +10,11 @@ module Lockstead
     HINT_CHECK_INTERVAL = 0.5
     # For how many seconds a cluster that has refused a poll counts as older. It may be upgraded.
     OLDER_FOR = 60
+    # How often a client that sends requests looks up all its endpoints, in seconds.
+    REFRESH_EVERY = 30
+    # It waits for this long first, so that the look-up of an endpoint that a short script never needs can't delay its
+    # exit.
+    REFRESH_DELAY = 0.5
 
     attr_reader :endpoints, :credentials, :timeout, :log, :id, :admission, :chores
 
@@ -20,7 +25,7 @@ module Lockstead
       @log = log
       @admission = Admission.new
       @chores = Chores.new(self)
-      @refused_poll_at = -Float::INFINITY
+      @refused_poll_at = @refreshed_at = @borrowed_at = -Float::INFINITY
       @mutex = Mutex.new
       @id = @named = @leader = @hint = @hint_check = nil
     end
@@ -57,6 +62,37 @@ module Lockstead
       leader = @leader
       leader unless leader&.avoided?
     end
+
+    # Puts a node last. It leads again only once a response says so, however late the next call comes.
+    def pass_over(node)
+      node.failed
+      @leader = @named = nil if node == @leader
+    end
+
+    # Looks up all endpoints in the background, unless that was done lately. After a failover, a client needs a node to
+    # which it has never connected.
+    def refresh_names
+      return if Lockstead.now - @refreshed_at < REFRESH_EVERY
+
+      @refreshed_at = Lockstead.now
+      return if endpoints.all? { _1.resolver.ip_address? }
+
+      Background.thread do
+        Background.interruptible { sleep(REFRESH_DELAY) }
+        endpoints.each { _1.resolver.refresh }
+      end
+    end
+
+    # Whether a waiter that has got no file descriptor +since+ then may ask briefly on an ordinary connection. Its lock
+    # could otherwise lie free for ever. One waiter does so at a time, or one per second while no answer comes.
+    def borrow?(since)
+      return false if Lockstead.now < [since, @borrowed_at].max + 1
+
+      @borrowed_at = Lockstead.now
+      true
+    end
+
+    def end_borrowing = @borrowed_at = -Float::INFINITY
 
     # The best node for a batch; nil if each has failed lately. Single calls then find one that works.
     def batch_node = nodes.find { |node| !node.avoided? && node.takes_batches? }

@@ -33,6 +33,8 @@ module Lockstead
 
     # Net::HTTP with a limit on what it reads. On its own it reads a header line of any length.
     class Session < Net::HTTP
+      attr_writer :resolver
+
       def allow(bytes)
         @allowed = bytes
         @budget&.bytes_left = bytes
@@ -50,7 +52,7 @@ module Lockstead
 
       # Net::HTTP also calls this when it sees that a kept connection is closed. TLS still checks the name.
       def connect
-        @ipaddr = AddressRace.winner(address, port, open_timeout)
+        @ipaddr = AddressRace.winner(@resolver.addresses, open_timeout)
         super
       end
 
@@ -95,6 +97,7 @@ module Lockstead
       @forks = Forks.count
       # The nil stands for no proxy.
       @http = Session.new(node.hostname, node.port, nil)
+      @http.resolver = node.resolver
       @http.use_ssl = node.scheme == 'https'
       @http.cert_store = cert_store
       @http.max_retries = 0

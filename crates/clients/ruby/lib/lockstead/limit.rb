@@ -9,12 +9,9 @@ module Lockstead
     SIZE_MAX = 2048
     # One quick answer adds this, so the limit grows by a quarter in each round trip.
     STEP = 0.25
-    # An answer may always take this much longer than the quickest one.
-    DELAY_MIN = 0.1
-    # The quickest time rises this many times slower than the clock, so that a longer route becomes normal.
-    FORGETTING = 50.0
-    # That rise ends here. Otherwise a lasting overload would become normal too.
-    FORGOTTEN_MAX = 0.5
+    # An answer may always take this long. That leaves room for a route that gets longer, and is well below the second
+    # after which a request is sent again. On very long links, it may take 1.5 times as long as the quickest one.
+    SLOW_FROM = 0.5
     # An answer may take this many commits more. On a slow disk it also waits for earlier ones, whatever the limit.
     COMMITS_PER_ANSWER = 3
     # The longest commit that counts. A repeated grant looks like a longer one.
@@ -22,9 +19,8 @@ module Lockstead
 
     def initialize
       @size = SIZE_FIRST
-      @quickest = 0
+      @quickest = nil
       @commit = 0
-      @answered_at = nil
       @halved_at = -Float::INFINITY
     end
 
@@ -35,18 +31,18 @@ module Lockstead
 
     # The limit grows beyond its first size only while callers are +queued+. Only then do the answers show that the
     # cluster can take so much.
-    def note_answer(began, now, queued:)
+    def note_answer(began, now, queued:, blocked: 0)
       took = now - began
-      @quickest = @answered_at && took > @quickest ? risen_towards(took, now) : took
-      @answered_at = now
-      return halve_if_slow(began, now) if slow?(took)
+      @quickest = [took, *@quickest].min
+      return halve_if_slow(began, now, blocked) if slow?(took)
 
       @size = [@size + STEP, SIZE_MAX].min if queued || @size < SIZE_FIRST
     end
 
-    # All acquires that were under way together halve the limit only once.
-    def halve_if_slow(began, now)
-      return unless slow?(now - began) && began >= @halved_at
+    # All acquires that were under way together halve the limit only once. The time in which the program was +blocked+
+    # is not the cluster's fault.
+    def halve_if_slow(began, now, blocked)
+      return unless slow?(now - began - blocked) && began >= @halved_at
 
       @size = [@size / 2.0, SIZE_MIN].max
       @halved_at = now
@@ -54,12 +50,7 @@ module Lockstead
 
     private
 
-    def slow?(took) = took > @quickest + [DELAY_MIN, @quickest / 2.0].max + (COMMITS_PER_ANSWER * @commit)
-
-    def risen_towards(took, now)
-      risen = [took, @quickest + ((now - @answered_at) / FORGETTING), FORGOTTEN_MAX].min
-      [@quickest, risen].max
-    end
+    def slow?(took) = took > [SLOW_FROM, 1.5 * @quickest.to_f].max + (COMMITS_PER_ANSWER * @commit)
   end
   private_constant :Limit
 end

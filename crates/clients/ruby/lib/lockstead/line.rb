@@ -39,6 +39,9 @@ module Lockstead
       end
     end
 
+    def queue? = synchronize { !@queue.empty? }
+    def empty? = synchronize { @placed.empty? }
+
     private
 
     def room? = @placed.size < @size.call

@@ -12,7 +12,9 @@ module Lockstead
     # For how long a response proves that the address belongs to the cluster, in seconds.
     PROOF_LASTS = 30
 
-    attr_reader :scheme, :hostname, :port, :prefix, :url, :pool, :failed_at, :answered_at
+    attr_reader :scheme, :hostname, :port, :prefix, :url, :resolver, :pool, :failed_at, :answered_at
+    # The waiters of a busy client have connections of their own, so that they take none away from renewals.
+    attr_reader :crowd_pool
     # How long the last request took that did not wait for a lock, in seconds; nil before the first response.
     attr_accessor :round_trip
 
@@ -22,7 +24,9 @@ module Lockstead
       @port = port
       @prefix = prefix
       @url = "#{scheme}://#{host}:#{port}#{prefix}"
+      @resolver = HostName.new(@hostname, port)
       @pool = Pool.new
+      @crowd_pool = Pool.new
       @failed_at = @answered_at = @batches_paused_at = -Float::INFINITY
     end
 
@@ -36,6 +40,8 @@ module Lockstead
     def failed = @failed_at = Lockstead.now
 
     def avoided? = Lockstead.now - @failed_at < AVOID
+
+    def close_idle = [pool, crowd_pool].each { _1.close_older_than(Float::INFINITY) }
 
     def pause_batches = @batches_paused_at = Lockstead.now
     def resume_batches = @batches_paused_at = -Float::INFINITY

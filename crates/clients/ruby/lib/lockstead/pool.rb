@@ -4,6 +4,18 @@ module Lockstead
   # The idle connections to one node. Only background threads may use it.
   class Pool # :nodoc:
     SIZE_MAX = 16
+    # How many file descriptors a crowd of waiters leaves to renewals, releases and the program.
+    SPARED_DESCRIPTORS = 32
+
+    # Raises if only those are left. A new descriptor always has the lowest number that is free.
+    def self.spare_last_descriptors
+      return unless Process.respond_to?(:getrlimit)
+
+      limit, = Process.getrlimit(:NOFILE)
+      return if Socket.open(:UNIX, :STREAM, &:fileno) < limit - [SPARED_DESCRIPTORS, limit / 4].min
+
+      raise Errno::EMFILE, 'no room for another waiter: raise `ulimit -n`'
+    end
 
     def initialize
       @mutex = Mutex.new

@@ -53,7 +53,7 @@ module Lockstead
       end
     end
 
-    attr_reader :path, :shape
+    attr_reader :path, :shape, :plan
 
     def initialize(path, shape, fields = nil, plan = nil)
       @path = path

@@ -1,7 +1,8 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The way of one acquire through the Admission. Only +run+ is for the caller's thread.
+  # The way of one acquire through the Admission: first the line of its lock if it may wait, and then that of all
+  # acquires. Only +run+ is for the caller's thread.
   #
   # 1. A queued acquire has no thread of the client. Its caller sleeps, and watches the time.
   # 2. Whoever passes a place on starts the thread that uses it, and that thread gives it back. So no place depends on a
@@ -22,13 +23,20 @@ module Lockstead
     end
 
     # As Background.run, once there is a place. Raises Unavailable if there is none shortly before +give_up+.
-    def run(give_up)
+    #
+    # The time in which the program is blocked doesn't count, so the block gets the new time to give up. An acquire that
+    # may wait has the +key+ of its line among the Waiters, and a +wait_end+.
+    def run(give_up, key: nil, wait_end: nil)
+      @key = key
       errand = Errand.new do
-        yield
+        yield give_up + blocked_since(@blocked_at_arrival)
       ensure
         close
       end
-      await(errand, give_up) unless Background.run { enter(errand) }
+      unless Background.run { enter(errand) }
+        await_turn(errand, wait_end) if key
+        await_place(errand, give_up)
+      end
       errand.value
     end
 
@@ -36,7 +44,10 @@ module Lockstead
     def busy? = @busy
 
     # Starts the clock. A wait for an earlier release is no slow answer.
-    def begin_request = @began = Lockstead.now
+    def begin_request
+      @began = Lockstead.now
+      @blocked_at_request = @admission.lag.blocked
+    end
 
     # Gives up the place. Waiters at a node would otherwise block free locks.
     def begin_wait = @line.leave(self)
@@ -48,26 +59,44 @@ module Lockstead
     def note_answer(answer = nil)
       @line.leave(self) do |queued|
         @admission.limit.note_grant(answer.body) if answer && !answer.code
-        @admission.limit.note_answer(@began, Lockstead.now, queued:)
+        @admission.limit.note_answer(@began, Lockstead.now, queued:, blocked: blocked_since(@blocked_at_request))
         @admission.trouble = nil
       end
     end
 
     # Gives up the place, or leaves the queue. It may be called repeatedly.
     def close
-      @line.leave(self) { @admission.limit.halve_if_slow(@began, Lockstead.now) if @began }
+      @admission.waiters.leave(@key, self) if @key
+      @line.leave(self) do
+        @admission.limit.halve_if_slow(@began, Lockstead.now, blocked_since(@blocked_at_request)) if @began
+      end
       @admission.remove(self)
     end
 
     private
 
-    # Performs the errand if a place is free, and returns whether it has.
+    def blocked_since(reading) = reading ? @admission.lag.blocked - reading : 0
+
+    # Performs the errand if it need not queue, and returns whether it has.
     def enter(errand)
       @busy = @admission.add(self)
-      return false unless @line.enter(self) { start(errand) }
+      return false if @key && !@admission.waiters.enter(@key, self) { take_turn(errand) }
+      return false unless ask_for_place(errand)
 
       errand.call
       true
+    end
+
+    # Goes on from the line of the lock. Returns true.
+    def take_turn(errand)
+      start(errand) if ask_for_place(errand)
+      true
+    end
+
+    # Returns whether a place was free. Otherwise the errand is started once it has one.
+    def ask_for_place(errand)
+      @blocked_at_arrival = @admission.lag.blocked
+      @line.enter(self) { start(errand) }.tap { |placed| @admission.lag.start unless placed }
     end
 
     # Returns the thread. If Ruby starts no more threads, the caller performs the errand itself, without a place.
@@ -85,19 +114,34 @@ module Lockstead
       nil
     end
 
-    def await(errand, give_up)
+    # At the end of its wait a caller goes on without a turn, because only a node can say that the lock is held.
+    def await_turn(errand, wait_end)
+      return if ends_before?(errand) { wait_end }
+
+      Background.run { take_turn(errand) if @admission.waiters.withdraw(@key, self) }
+    end
+
+    def await_place(errand, give_up)
       leave_at = [give_up - ANSWER_TIME, Lockstead.now + Admission::QUEUE_TIME_MIN].max
+      return if ends_before?(errand) { leave_at + blocked_since(@blocked_at_arrival) }
+
+      Background.run { turn_away }
+      ends_before?(errand) { Float::INFINITY } # It has a place.
+    end
+
+    # Sleeps until the errand has ended, or until the time that the block gives.
+    def ends_before?(errand)
       until errand.ended? || @pid != Process.pid
-        left = leave_at - Lockstead.now
+        left = yield - Lockstead.now
         if @left_to_caller
           Background.run { errand.call }
         elsif left.positive?
-          Background.nap(@ended, [left, NAP].min, @mutex) { errand.ended? || @left_to_caller }
+          Background.nap(@ended, left.clamp(LagMeter::TICK, NAP), @mutex) { errand.ended? || @left_to_caller }
         else
-          Background.run { turn_away }
-          leave_at = Float::INFINITY # It got a place at the last moment.
+          return false
         end
       end
+      true
     end
 
     def turn_away

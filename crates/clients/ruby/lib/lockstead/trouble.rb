@@ -7,6 +7,7 @@ module Lockstead
   # +:clock_ahead+:: a node did nothing, because the caller's time is ahead of its own
   # +:disconnected+:: the connection was refused or lost
   # +:stale+:: a reused connection was closed
+  # +:local+:: this process lacks file descriptors, which says nothing about the node
   # +:stranger+:: something other than a node answered
   # +:misconfigured+:: the scheme is wrong, or the certificate is not trusted
   # +:too_old+:: the node has no watch

@@ -8,7 +8,7 @@ module Lockstead
 
     # The limit for each step of a try that has no thread, in seconds: nobody could close it.
     INLINE_STEP_MAX = 2
-    # How long +close+ waits for the thread, in seconds. A DNS lookup can't be interrupted.
+    # How long +close+ waits for the thread, in seconds.
     CLOSE_MAX = 0.1
     # Compression is off, so that the limit on a response's size holds.
     HEADERS = { 'content-type' => 'application/json', 'accept-encoding' => 'identity' }.freeze
@@ -28,6 +28,8 @@ module Lockstead
       @fresh = fresh
       @started = Lockstead.now
       @wait = request ? request.wait : 0
+      @in_crowd = wait.positive? && request.plan.in_crowd?
+      cluster.refresh_names
       job = proc { perform { Background.interruptible { talk(limit) } } }
       @worker = workers ? workers.run(self, &job) : Worker.start(self, &job)
       @worker&.retire unless workers
@@ -51,21 +53,23 @@ module Lockstead
 
     private
 
+    def pool = @in_crowd ? node.crowd_pool : node.pool
+
     def perform
-      @connection = (node.pool.take unless @fresh) || Connection.new(node, @cluster.credentials.cert_store)
+      @connection = (pool.take unless @fresh) || Connection.new(node, @cluster.credentials.cert_store)
       @reused = !@connection.idle_since.nil?
       outcome = yield
     rescue StandardError => e
       outcome = e.is_a?(Trouble) ? e : Trouble.new(e.message)
     ensure
-      outcome && @whole ? node.pool.put(@connection) : @connection&.close
+      outcome && @whole ? pool.put(@connection) : @connection&.close
       @outcome = outcome || Trouble.new('the program is ending')
       @bell.ring
     end
 
     # The first try asks for the id of the cluster before, so that no other cluster can ever grant a lock.
     def talk(limit)
-      @connection.open(limit)
+      connect(limit)
       return probe unless @request
 
       probe unless @cluster.id
@@ -77,6 +81,14 @@ module Lockstead
       raise
     rescue StandardError => e
       raise diagnose(e)
+    end
+
+    # A socket gets its descriptor only after the look-up, which many may share. So this checks again afterwards.
+    def connect(limit)
+      spares = @in_crowd && !@reused
+      Pool.spare_last_descriptors if spares
+      @connection.open(limit)
+      Pool.spare_last_descriptors if spares
     end
 
     # An address that the cluster named gets no key with this: it may lead to anybody.
@@ -114,6 +126,8 @@ module Lockstead
     end
 
     def diagnose(error)
+      return Trouble.new(error.message, :local) if error.is_a?(Errno::EMFILE)
+
       # Net::HTTP connects again if it sees that a kept connection is closed.
       @sent = nil if error.is_a?(Errno::ECONNREFUSED)
       return Trouble.new(error.message, :stale) if @reused && !@heard && !error.is_a?(Timeout::Error)

@@ -7,10 +7,16 @@ module Lockstead
     POLL_MAX = 5
     # The same for a cluster that keeps no place after a poll. Proxies close connections that are silent for a minute.
     OLDER_MAX = 50
+    # The same for a try that borrows a connection.
+    BRIEF = 0.005
+
+    # Whether the present try does so: see Cluster#borrow?.
+    attr_accessor :borrowing
 
     # +queued+ is the time from when the caller began to wait for the lock until it stops. With +tries_first+ this
-    # request doesn't wait, but the next one does.
-    def initialize(queued, polls:, tries_first:)
+    # request doesn't wait, but the next one does. A +busy+ client has many other acquires open.
+    def initialize(queued, polls:, tries_first:, busy:)
+      @busy = busy
       @queued = queued
       @polls = polls
       @longest = polls ? POLL_MAX : OLDER_MAX
@@ -18,16 +24,23 @@ module Lockstead
     end
 
     # For how many seconds a try that is sent at +time+ may wait.
-    def wait(time) = (@queued.end - time).clamp(0, @longest)
+    def wait(time) = (@queued.end - time).clamp(0, longest)
 
     # Whether such a try tells the node that another one will follow.
-    def continued?(time) = @polls && @queued.end - time > @longest
+    def continued?(time) = @polls && @queued.end - time > longest
+
+    # Whether a try that waits uses Node#crowd_pool.
+    def in_crowd? = @busy && !borrowing
 
     # +queued_ms+ keeps the place in the queue. An older node refuses +continued+ even if it is false.
     def fields(time)
       queued_ms = ((time - @queued.begin) * 1000).round
       { queued_ms:, wait_ms: (wait(time) * 1000).ceil, continued: continued?(time) || nil }.compact
     end
+
+    private
+
+    def longest = borrowing ? [BRIEF, @longest].min : @longest
   end
   private_constant :WaitPlan
 end

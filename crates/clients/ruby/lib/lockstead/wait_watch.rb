@@ -23,7 +23,7 @@ module Lockstead
 
     # Starts a probe if one is due. Returns a Trouble if the try is to be given up, and nil otherwise.
     def check(now)
-      return Trouble.new('no answer at the end of the wait') if now >= overdue_at
+      return Trouble.new(try.sent ? 'no answer at the end of the wait' : 'no connection') if now >= overdue_at
 
       if @probe
         judge(now)
@@ -41,8 +41,11 @@ module Lockstead
 
     def poll? = try.wait <= WaitPlan::POLL_MAX
 
-    # A try that no other could follow is heard out.
+    # A try that no other could follow is heard out. A known node that takes no connection is left without sitting
+    # out the wait.
     def overdue_at
+      return try.started + INTERVAL + allowed if !try.sent && try.node.round_trip
+
       due = (try.sent || try.started) + try.wait
       due + (poll? && due + allowed < @give_up ? allowed : Call::GRACE)
     end
