@@ -53,6 +53,9 @@ struct Request {
     reason: String,
     holder_is_dead: bool,
     count: usize,
+    /// In a burst: how many locks the callers share, and for how long each caller blocks its thread.
+    locks: Option<usize>,
+    block: f64,
     outages: bool,
     guard: Option<String>,
     second: bool,
@@ -270,12 +273,17 @@ async fn many(client: &Client, guards: &mut Guards, mut request: Request) -> Res
     Ok(json!({}))
 }
 
-/// Starts all its callers at once. Each takes a lock of its own, and releases it.
+/// Starts all its callers at once. Each takes a lock, and releases it.
 async fn burst(client: &Client, request: &Request) -> Value {
     let prefix = request.prefix.as_deref().unwrap_or_default();
     let callers = (0..request.count).map(|number| {
+        let number = number % request.locks.unwrap_or(request.count);
         let lock = lock_of(client, &Request { name: format!("{prefix}{number}"), ..request.clone() });
-        async move { Ok::<_, Failure>(lock.acquire().await?.release().await?) }
+        async move {
+            let guard = lock.acquire().await?;
+            std::thread::sleep(Duration::from_secs_f64(request.block));
+            Ok::<_, Failure>(guard.release().await?)
+        }
     });
     let results = join_all(callers.collect::<Vec<_>>()).await;
     let is_unsent = |Failure(failure): &&Failure| {
@@ -414,6 +422,7 @@ impl From<NotAcquired> for Failure {
         let Self(mut failure) = AcquireError::from(error.clone()).into();
         if let NotAcquired::Held(in_the_way) = error {
             (failure["message"], failure["name"]) = (json!(in_the_way.to_string()), json!(in_the_way.name));
+            failure["paused"] = json!(in_the_way.paused.map(|pause| pause.reason));
             if let Some(job) = in_the_way.job {
                 failure["period"] = json!(time_text(job.period));
                 failure["holder_period"] = json!(job.holder_period.map(time_text));

@@ -35,8 +35,12 @@ use crate::process::Repeatable;
 use crate::random;
 use crate::request::{Acquire, OLDER_WAIT_MAX, POLL_MAX};
 use crate::terms::AcquireTerms;
-use crate::transport::Plan;
+use crate::transport::{Plan, Queueing};
 use crate::tries::{Copies, Decided, Tries, until};
+use crate::waiters::Waiter;
+
+/// The wait of a request that borrows a connection.
+const BRIEF_POLL: Duration = Duration::from_millis(5);
 
 /// Who gets the token of a grant.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -72,6 +76,8 @@ struct Asking<'a> {
     terms: &'a AcquireTerms,
     request_id: &'a str,
     ticket: Arc<Ticket>,
+    /// Set while an acquire that may wait is past the line of its lock.
+    waiter: Option<Waiter<'a>>,
     /// A node has refused the rule of this host's zone, because it is too old for it.
     omits_zone_rule: bool,
     /// `None` if even a request without a wait goes alone. Nobody takes back the grant of an owner or of a caller's request
@@ -87,6 +93,16 @@ struct Poll {
     has_more: bool,
     /// It says so to the node.
     is_continued: bool,
+    takes_polls: bool,
+    /// How long the call had lasted when the poll began.
+    asked_at: Duration,
+}
+
+impl Poll {
+    /// The poll of a waiter that borrows a connection.
+    fn brief(self) -> Self {
+        Self { wait_max: BRIEF_POLL, has_more: true, is_continued: self.takes_polls, ..self }
+    }
 }
 
 impl Client {
@@ -152,7 +168,7 @@ impl<'a> Pending<'a> {
         let ticket = client.shared.admission.ticket().into();
         Self {
             client,
-            asking: Asking { request, terms, request_id, ticket, omits_zone_rule: false, late },
+            asking: Asking { request, terms, request_id, ticket, waiter: None, omits_zone_rule: false, late },
             tries: client.tries_for(Copies::Many, request.wait.length()),
             runtime: Handle::current(),
             keeps_place: false,
@@ -167,6 +183,7 @@ impl<'a> Pending<'a> {
     fn acquire(&mut self, taker: Taker) -> BoxFuture<'_, Result<Reply<AcquireOutcome>, CallError>> {
         Box::pin(async move {
             let mut reply = self.send().await;
+            self.asking.waiter = None;
             if let Ok(Reply { outcome: AcquireOutcome::Granted(granted), .. }) = &mut reply {
                 self.hand_out(granted, taker).await?;
             } else {
@@ -179,13 +196,18 @@ impl<'a> Pending<'a> {
     }
 
     async fn send(&mut self) -> Result<Reply<AcquireOutcome>, CallError> {
+        if self.asking.request.wait.length() != Some(Duration::ZERO) {
+            let turn = self.client.shared.waiters.until_turn(self.asking.request, self.asking.terms);
+            self.asking.waiter = Some(Box::pin(turn).await);
+        }
         if let Some(repeatable) = Repeatable::of(self.asking.request, self.asking.terms) {
             repeatable.until_released().await;
         }
         let ticket = Arc::clone(&self.asking.ticket);
         // The time in the queue counts towards the wait.
         let admitted = ticket.until_admitted(self.tries.deadline()).await;
-        admitted.map_err(|TurnedAway| CallError::turned_away(self.client.router.last_failure()))?;
+        let blocked = admitted.map_err(|TurnedAway| CallError::turned_away(self.client.router.last_failure()))?;
+        self.tries.extend(blocked);
         tokio::select! {
             biased;
             reply = self.send_until_safe() => reply,
@@ -215,9 +237,13 @@ impl<'a> Pending<'a> {
                 (true, false) => OLDER_WAIT_MAX,
             };
             let next = self.asking.request.wait.next(asked_at, wait_max);
-            let poll = Poll { wait_max, has_more: next.more, is_continued: next.more && takes_polls };
+            let is_continued = next.more && takes_polls;
+            let mut poll = Poll { wait_max, has_more: next.more, is_continued, takes_polls, asked_at };
             self.tries.set_copies(if next.ask.is_zero() { Copies::Many } else { Copies::One });
             let decided = self.tries.until_decided(|waited| self.asking.plan(poll, waited)).await?;
+            if self.asking.waiter.as_ref().is_some_and(Waiter::end_borrowing) {
+                poll = poll.brief();
+            }
             self.grants.extend(decided.others.iter().filter_map(grant_in));
             let reply = match reply(&decided, self.asking.request_id) {
                 Err(error) if error.newer_code() == Some(NewerCode::ClockAhead) => {
@@ -247,6 +273,7 @@ impl<'a> Pending<'a> {
                 AcquireOutcome::LimitExceeded { .. } => return Ok(reply),
             };
             self.asking.ticket.note_answer();
+            self.client.shared.lanes.note_quickest(self.client.shared.admission.quickest());
             (self.keeps_place, may_wait) = (is_held && poll.is_continued, true);
             if !(is_held && poll.has_more && self.tries.have_time()) {
                 return Ok(reply);
@@ -297,6 +324,11 @@ impl<'a> Pending<'a> {
 
     /// Gives the call up.
     fn withdraw(&mut self) {
+        self.asking.waiter = None;
+        // If the node of a wait hangs, the cancel finds that out. But a caller's own id is not cancelled.
+        if self.is_callers_id || !self.tries.is_waiting() {
+            self.tries.pass_over_silent_nodes();
+        }
         self.start_cancel(None, Some(Arc::clone(&self.asking.ticket)));
     }
 
@@ -345,14 +377,24 @@ impl Drop for Pending<'_> {
 
 impl Asking<'_> {
     fn plan(&self, poll: Poll, waited: Duration) -> Plan {
+        let is_in_crowd = self.ticket.is_busy && !self.request.wait.next(waited, poll.wait_max).ask.is_zero();
+        let may_borrow = |waiter: &Waiter<'_>| waiter.may_borrow(waited.saturating_sub(poll.asked_at));
+        let is_borrowing = is_in_crowd && self.waiter.as_ref().is_some_and(may_borrow);
+        let poll = if is_borrowing { poll.brief() } else { poll };
         let wait = self.request.wait.next(waited, poll.wait_max).ask;
         if !wait.is_zero() {
             self.ticket.begin_wait();
         }
         let mut body = self.body(wait, waited);
         body.continued = poll.is_continued;
+        let mut queueing = Queueing::No;
+        if let Some(waiter) = &self.waiter {
+            waiter.note_request(wait);
+            body.queued_ms = None;
+            queueing = if is_in_crowd && !is_borrowing { Queueing::InCrowd } else { Queueing::Yes };
+        }
         let call = post::<AcquireAnswer>(ACQUIRE_PATH, &body);
-        Plan { call, wait, kind: self.late.clone().filter(|_| wait.is_zero()).map(Kind::Acquire) }
+        Plan { call, wait, kind: self.late.clone().filter(|_| wait.is_zero()).map(Kind::Acquire), queueing }
     }
 
     /// Only an owner or the caller's request id brings back the token of an earlier call.

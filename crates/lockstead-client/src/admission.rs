@@ -5,6 +5,9 @@
 //! blocked. Others must not wait for it. So acquires with a place send heartbeats. If these stop, a queued caller clears
 //! all places and the queue, and the callers that still run queue again.
 //!
+//! The time in which the program is blocked counts neither against the cluster nor against a queued caller. It shows as
+//! a heartbeat that is late, or as a caller that is late to use the place that it was given.
+//!
 //! Invariants:
 //! 1. The queue is empty unless all places are taken.
 //! 2. A ticket's number is in the queue, or has a place, or neither. Dropping the ticket removes it, so no place leaks.
@@ -31,6 +34,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 const STALL: Duration = Duration::from_millis(500);
 /// A queued caller checks for a stall less and less often, because there may be very many callers.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(4);
+/// A task may run late by this much without counting as blocked.
+const LATENESS_MAX: Duration = Duration::from_millis(10);
 
 /// The acquires of one client.
 #[derive(Debug, Default)]
@@ -42,10 +47,19 @@ struct State {
     next_number: u64,
     /// The number of tickets: acquires that are queued here, have a place, or wait at a node.
     open: usize,
-    /// The time at which each place was taken.
-    places: BTreeMap<u64, Instant>,
+    places: BTreeMap<u64, Place>,
     queue: BTreeMap<u64, oneshot::Sender<()>>,
     heartbeat_at: Option<Instant>,
+    /// For how long the program has been blocked in all, up to `blocked_until`.
+    blocked: Duration,
+    blocked_until: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Place {
+    taken_at: Instant,
+    /// For how long the program had been blocked by then.
+    blocked_before: Duration,
 }
 
 /// An open acquire.
@@ -68,28 +82,42 @@ impl Admission {
         Ticket { admission: Arc::clone(self), number: state.next_number, is_busy: state.open > QUIET_ACQUIRES_MAX }
     }
 
+    /// The time that the quickest acquire has taken.
+    pub(crate) fn quickest(&self) -> Duration {
+        self.state().limit.quickest()
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Ticket {
-    /// Waits for a place, until shortly before the `deadline` of the call.
-    pub(crate) async fn until_admitted(&self, deadline: Option<Instant>) -> Result<(), TurnedAway> {
-        let Some(mut admitted) = self.enter() else { return Ok(()) };
-        let leave_at = deadline.map(|deadline| deadline - TIME_LEFT_MIN.min((deadline - Instant::now()) / 2));
+    /// Waits for a place, until shortly before the `deadline` of the call. That time doesn't run while the program is
+    /// blocked, and this returns for how long it was.
+    pub(crate) async fn until_admitted(&self, deadline: Option<Instant>) -> Result<Duration, TurnedAway> {
+        let Some(mut admitted) = self.enter() else { return Ok(Duration::ZERO) };
+        let arrived = Instant::now();
+        let blocked_at_arrival = self.admission.state().blocked();
+        let blocked = || self.admission.state().blocked().saturating_sub(blocked_at_arrival);
+        let stay =
+            deadline.map(|deadline| (deadline - arrived).saturating_sub(TIME_LEFT_MIN.min((deadline - arrived) / 2)));
+        let leave_at = || arrived.checked_add(stay?.saturating_add(blocked()));
         let mut interval = STALL;
         loop {
             let check_at = Instant::now() + interval;
-            let wake_at = leave_at.map_or(check_at, |leave_at| leave_at.min(check_at));
+            let wake_at = leave_at().map_or(check_at, |leave_at| leave_at.min(check_at));
             match timeout_at(wake_at, &mut admitted).await {
-                Ok(Ok(())) => return Ok(()),
+                Ok(Ok(())) => {
+                    self.admission.state().note_resumed(self.number);
+                    return Ok(blocked());
+                }
                 // The queue was cleared.
                 Ok(Err(_)) => match self.enter() {
                     Some(again) => admitted = again,
-                    None => return Ok(()),
+                    None => return Ok(blocked()),
                 },
-                Err(_) if Some(wake_at) == leave_at => return Err(TurnedAway),
+                Err(_) if leave_at().is_some_and(|leave_at| leave_at <= Instant::now()) => return Err(TurnedAway),
                 // If this timer is late, the heartbeats are late too.
                 Err(_) if wake_at.elapsed() >= LATE => {}
                 Err(_) => self.admission.state().clear_if_stalled(),
@@ -114,9 +142,10 @@ impl Ticket {
     /// Gives up the place of an acquire that the cluster has granted, or has found held.
     pub(crate) fn note_answer(&self) {
         let (mut state, now) = (self.admission.state(), Instant::now());
-        if let Some(began) = state.places.remove(&self.number) {
+        if let Some(place) = state.places.remove(&self.number) {
             let queued = state.queue.len();
-            state.limit.note_answer(began, now, queued);
+            let blocked = state.blocked().saturating_sub(place.blocked_before);
+            state.limit.note_answer(place.taken_at, now, blocked, queued);
             state.admit();
         }
     }
@@ -132,9 +161,8 @@ impl Ticket {
     fn enter(&self) -> Option<oneshot::Receiver<()>> {
         let mut state = self.admission.state();
         if state.has_room() {
-            let now = Instant::now();
-            state.places.insert(self.number, now);
-            state.heartbeat_at = Some(now);
+            state.give_place(self.number);
+            state.heartbeat_at = Some(Instant::now());
             return None;
         }
         let (sender, admitted) = oneshot::channel();
@@ -148,8 +176,9 @@ impl Drop for Ticket {
         let mut state = self.admission.state();
         state.open -= 1;
         state.queue.remove(&self.number);
-        if let Some(began) = state.places.remove(&self.number) {
-            state.limit.note_failure(began, Instant::now());
+        if let Some(place) = state.places.remove(&self.number) {
+            let blocked = state.blocked().saturating_sub(place.blocked_before);
+            state.limit.halve_if_slow(place.taken_at, Instant::now(), blocked);
             state.admit();
         }
     }
@@ -166,8 +195,42 @@ impl State {
             && let Some((number, admitted)) = self.queue.pop_first()
         {
             if admitted.send(()).is_ok() {
-                self.places.insert(number, Instant::now());
+                self.give_place(number);
             }
+        }
+    }
+
+    fn give_place(&mut self, number: u64) {
+        let place = Place { taken_at: Instant::now(), blocked_before: self.blocked() };
+        self.places.insert(number, place);
+    }
+
+    /// For how long the program has been blocked so far.
+    fn blocked(&mut self) -> Duration {
+        self.note_missing_heartbeat();
+        self.blocked
+    }
+
+    /// Heartbeats are sure to be due only while callers are queued.
+    fn note_missing_heartbeat(&mut self) {
+        if let Some(last) = self.heartbeat_at.filter(|_| !self.queue.is_empty()) {
+            self.note_late(last + HEARTBEAT_INTERVAL);
+        }
+    }
+
+    /// Takes in that a caller runs again, after it was given a place.
+    fn note_resumed(&mut self, number: u64) {
+        if let Some(place) = self.places.get(&number) {
+            self.note_late(place.taken_at);
+        }
+    }
+
+    /// Takes in that a task has not run since it was `due`. Times that overlap count once.
+    fn note_late(&mut self, due: Instant) {
+        let now = Instant::now();
+        if now - due > LATENESS_MAX {
+            self.blocked += now - self.blocked_until.map_or(due, |until| until.max(due));
+            self.blocked_until = Some(now);
         }
     }
 
@@ -175,6 +238,7 @@ impl State {
     fn note_heartbeat(&mut self, number: u64) -> bool {
         let has_place = self.places.contains_key(&number);
         if has_place {
+            self.note_missing_heartbeat();
             self.heartbeat_at = Some(Instant::now());
         }
         has_place
@@ -255,7 +319,7 @@ mod tests {
         let mut also_stalled = pin!(join_all(queued.iter().map(|ticket| ticket.until_admitted(None))));
         assert!(poll!(&mut also_stalled).is_pending());
         let deadline = Instant::now() + Duration::from_secs(2);
-        assert_eq!(admission.ticket().until_admitted(Some(deadline)).await, Ok(()));
+        assert!(admission.ticket().until_admitted(Some(deadline)).await.is_ok());
     }
 
     #[test]

@@ -16,6 +16,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::batch_reply::BatchReply;
+use crate::body::RequestBody;
 use crate::endpoint::Endpoint;
 use crate::exchange::{Call, Connection, Exchange, Response, SendError, Sending};
 use crate::route::Router;
@@ -31,7 +32,7 @@ const FRAME_BYTES: usize = r#",{"acquire":}]}"#.len();
 pub(crate) struct Operation {
     /// The name of its call in a batch.
     pub(crate) name: &'static str,
-    pub(crate) body: Bytes,
+    pub(crate) body: RequestBody,
     pub(crate) sending: Arc<Sending>,
     pub(crate) reply: oneshot::Sender<BatchReply>,
 }
@@ -60,9 +61,9 @@ impl Batch {
         self.replies.len() + operations.len() <= BATCH_OPERATIONS_MAX && self.body.len() + bytes <= BYTES_MAX
     }
 
-    pub(crate) fn add(&mut self, Operation { name, body, sending, reply }: Operation) {
+    pub(crate) fn add(&mut self, Operation { name, mut body, sending, reply }: Operation) {
         let comma = if self.replies.is_empty() { "" } else { "," };
-        for part in [comma.as_bytes(), b"{\"", name.as_bytes(), b"\":", &body, b"}"] {
+        for part in [comma.as_bytes(), b"{\"", name.as_bytes(), b"\":", &body.take(), b"}"] {
             self.body.extend_from_slice(part);
         }
         self.replies.push(reply);

@@ -36,9 +36,10 @@ use crate::protocol::Protocol;
 use crate::renewer::Renewers;
 use crate::request::{Claim, Freshness, Renew, whole_ms};
 use crate::route::Router;
-use crate::transport::{Plan, Transport};
+use crate::transport::{Plan, Queueing, Transport};
 use crate::tries::{Copies, Decided, Tries};
 use crate::verdict::is_json;
+use crate::waiters::Waiters;
 
 /// Every byte but the unreserved characters of RFC 3986, section 2.3.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -87,6 +88,7 @@ pub struct Client {
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) admission: Arc<Admission>,
+    pub(crate) waiters: Waiters,
     pub(crate) lanes: Arc<Lanes>,
     pub(crate) renewers: Renewers,
     pub(crate) turns: Turns,
@@ -397,7 +399,7 @@ pub(crate) fn of_a_read(error: CallError) -> CallError {
 }
 
 pub(crate) fn plan(call: &Call) -> Plan {
-    Plan { call: call.clone(), wait: Duration::ZERO, kind: None }
+    Plan { call: call.clone(), wait: Duration::ZERO, kind: None, queueing: Queueing::No }
 }
 
 /// Asks for an answer of type `T`.

@@ -23,6 +23,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tower::Service;
 
 use crate::endpoint::Endpoint;
+use crate::platform::has_few_descriptors_left;
 
 /// How long one address may take to accept a connection.
 pub(crate) const CONNECT: Duration = Duration::from_secs(6);
@@ -43,6 +44,7 @@ type Resolver = dyn Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync;
 pub(crate) struct Dialer {
     resolver: Arc<Resolver>,
     book: Arc<Mutex<Book>>,
+    is_for_crowd: bool,
 }
 
 #[derive(Default)]
@@ -71,7 +73,16 @@ impl Dialer {
     ) -> Self {
         let hosts = endpoints.iter().map(|endpoint| without_brackets(endpoint.host()));
         let given = hosts.filter(|host| host.parse::<IpAddr>().is_err()).map(str::to_owned).collect();
-        Self { resolver: Arc::new(resolver), book: Arc::new(Mutex::new(Book { given, ..Book::default() })) }
+        Self {
+            resolver: Arc::new(resolver),
+            book: Arc::new(Mutex::new(Book { given, ..Book::default() })),
+            is_for_crowd: false,
+        }
+    }
+
+    /// A dialer for a crowd of waiters. It leaves the last file descriptors to renewals, releases and the program.
+    pub(crate) fn for_crowd(&self) -> Self {
+        Self { is_for_crowd: true, ..self.clone() }
     }
 
     /// Looks up all endpoints in the background, unless that was done lately.
@@ -113,6 +124,13 @@ impl Dialer {
             connected = by_answer => connected,
             Some(connected) = meanwhile => connected,
         }
+    }
+
+    fn spare_last_descriptors(&self) -> io::Result<()> {
+        if self.is_for_crowd && has_few_descriptors_left() {
+            return Err(io::Error::other("too many open files for another waiter: raise `ulimit -n`"));
+        }
+        Ok(())
     }
 
     /// Returns the look-up of this name that runs, and starts one if there is none.
@@ -157,8 +175,14 @@ impl Service<Uri> for Dialer {
     fn call(&mut self, uri: Uri) -> Self::Future {
         let dialer = self.clone();
         let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
-        async move { dialer.connect(without_brackets(uri.host().unwrap_or_default()), port).await.map(TokioIo::new) }
-            .boxed()
+        async move {
+            dialer.spare_last_descriptors()?;
+            let stream = dialer.connect(without_brackets(uri.host().unwrap_or_default()), port).await?;
+            // Many connections may have waited for one look-up.
+            dialer.spare_last_descriptors()?;
+            Ok(TokioIo::new(stream))
+        }
+        .boxed()
     }
 }
 

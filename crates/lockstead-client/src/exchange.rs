@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Limited};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, IF_MATCH};
 use hyper::{Method, Request, StatusCode, body::Incoming};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
@@ -21,6 +21,7 @@ use rustls::{AlertDescription, CertificateError, RootCertStore};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
+use crate::body::RequestBody;
 use crate::clock::Moment;
 use crate::connect::Dialer;
 use crate::credentials::{Credentials, KeyInUse, tls};
@@ -81,6 +82,10 @@ pub(crate) struct Sending {
     pub(crate) queue_time_max: Duration,
     /// How long it may be unanswered once a lane has sent it, even beyond `queue_time_max`.
     pub(crate) answer_grace: Duration,
+    /// When its caller began to wait for a lock.
+    pub(crate) queued_since: Option<Instant>,
+    /// It takes a connection of [`Pool::of_crowd`].
+    pub(crate) is_in_crowd: bool,
     sent_at: Mutex<Instant>,
     /// Whether the batch that it has joined may reach the node.
     batch: OnceLock<watch::Receiver<bool>>,
@@ -95,6 +100,8 @@ impl Sending {
             time_max,
             queue_time_max: time_max,
             answer_grace: Duration::ZERO,
+            queued_since: None,
+            is_in_crowd: false,
             sent_at: Instant::now().into(),
             batch: OnceLock::new(),
             captured: Mutex::default(),
@@ -129,7 +136,7 @@ impl Sending {
         let _joined_before = self.batch.set(batch);
     }
 
-    fn watch(&self, request: &mut Request<Full<Bytes>>) {
+    fn watch(&self, request: &mut Request<RequestBody>) {
         self.note_sent();
         *self.captured.lock().unwrap_or_else(PoisonError::into_inner) = Some(capture_connection(request));
     }
@@ -211,21 +218,24 @@ pub(crate) struct Exchange {
 struct Clients {
     dialer: Dialer,
     connector: Connector,
+    crowd_connector: Connector,
     pool: RwLock<Pool>,
-    unpooled: Client<Connector, Full<Bytes>>,
+    unpooled: Client<Connector, RequestBody>,
 }
 
 #[derive(Debug)]
 struct Pool {
-    client: Client<Connector, Full<Bytes>>,
+    client: Client<Connector, RequestBody>,
+    /// The waiters of a busy client have connections of their own, so that they take none away from renewals.
+    of_crowd: Client<Connector, RequestBody>,
     created: Instant,
 }
 
 impl Pool {
-    fn new(connector: Connector) -> Self {
+    fn new(connector: Connector, crowd_connector: Connector) -> Self {
         let mut builder = Client::builder(TokioExecutor::new());
         builder.pool_idle_timeout(IDLE).pool_timer(TokioTimer::new()).pool_max_idle_per_host(IDLE_PER_NODE_MAX);
-        Self { client: builder.build(connector), created: Instant::now() }
+        Self { client: builder.build(connector), of_crowd: builder.build(crowd_connector), created: Instant::now() }
     }
 }
 
@@ -233,9 +243,13 @@ impl Exchange {
     pub(crate) fn new(endpoints: &[Endpoint], credentials: &Credentials) -> Self {
         let dialer = Dialer::new(endpoints);
         let connector = over_tls(credentials, dialer.clone());
-        let pool = RwLock::new(Pool::new(connector.clone()));
+        let crowd_connector = over_tls(credentials, dialer.for_crowd());
+        let pool = RwLock::new(Pool::new(connector.clone(), crowd_connector.clone()));
         let unpooled = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.clone());
-        Self { clients: Arc::new(Clients { dialer, connector, pool, unpooled }), key: credentials.key.clone() }
+        Self {
+            clients: Arc::new(Clients { dialer, connector, crowd_connector, pool, unpooled }),
+            key: credentials.key.clone(),
+        }
     }
 
     /// Gives up the idle connections, because a request that was `sent` at this time has stayed silent. Behind one address
@@ -244,7 +258,7 @@ impl Exchange {
     pub(crate) fn forget_idle_connections(&self, sent: Instant) {
         let mut pool = self.clients.pool.write().unwrap_or_else(PoisonError::into_inner);
         if pool.created <= sent {
-            *pool = Pool::new(self.clients.connector.clone());
+            *pool = Pool::new(self.clients.connector.clone(), self.clients.crowd_connector.clone());
         }
     }
 
@@ -268,7 +282,7 @@ impl Exchange {
         let key = self.key.as_ref().filter(|_| endpoint.is_tls());
         loop {
             let shown = key.map(|key| key.header());
-            let request = request(endpoint, call, cluster, shown.as_ref());
+            let request = request(endpoint, call, cluster, shown.as_ref(), sending.queued_since);
             let mut request = request.map_err(|error| SendError::NotSent(error.to_string()))?;
             sending.watch(&mut request);
             let answer = self.answer(request, sending, Moment::now());
@@ -282,13 +296,15 @@ impl Exchange {
 
     async fn answer(
         &self,
-        request: Request<Full<Bytes>>,
+        request: Request<RequestBody>,
         sending: &Sending,
         sent: Moment,
     ) -> Result<Response, SendError> {
         let response = match sending.connection {
             Connection::Pooled => {
-                self.clients.pool.read().unwrap_or_else(PoisonError::into_inner).client.request(request)
+                let pool = self.clients.pool.read().unwrap_or_else(PoisonError::into_inner);
+                let client = if sending.is_in_crowd { &pool.of_crowd } else { &pool.client };
+                client.request(request)
             }
             Connection::New | Connection::Streaming => self.clients.unpooled.request(request),
         };
@@ -335,7 +351,8 @@ fn request(
     call: &Call,
     cluster: Option<&str>,
     key: Option<&HeaderValue>,
-) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
+    queued_since: Option<Instant>,
+) -> Result<Request<RequestBody>, hyper::http::Error> {
     let mut builder = Request::builder().header(CONTENT_TYPE, "application/json");
     if let Some(cluster) = cluster {
         builder = builder.header(CLUSTER_HEADER, cluster);
@@ -350,7 +367,7 @@ fn request(
         .method(call.method.clone())
         .uri(endpoint.uri(&call.path)?)
         .header(ACCEPT, "application/json")
-        .body(Full::new(call.body.clone()))
+        .body(RequestBody::new(call.body.clone(), queued_since))
 }
 
 fn is_event_stream(response: &hyper::Response<Incoming>) -> bool {

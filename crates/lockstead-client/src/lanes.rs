@@ -14,7 +14,7 @@
 
 use std::collections::VecDeque;
 use std::pin::pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -27,12 +27,19 @@ use tokio::time::{Instant, sleep};
 
 use crate::batch_reply::{BatchReply, Kind};
 use crate::batches::{Batch, Operation};
+use crate::body::RequestBody;
 use crate::endpoint::Endpoint;
 use crate::exchange::{ANSWER_GRACE, Exchange, SendError, Sending, within};
 use crate::route::Router;
 
 /// How many requests a lane may have open. A try without company needs no lane, so a node gets eight.
 const REQUESTS_MAX: usize = 7;
+/// On a long link, the wait for a free request would cost a good part of a round trip. So more may be open there, while few
+/// tries are under way. More tries mean load, which needs larger batches.
+const FAR_REQUESTS_MAX: usize = 31;
+const FAR_TRIES_MAX: usize = 64;
+/// The link, or the disk, counts as slow if even the quickest acquire takes this long.
+const FAR_FROM: Duration = Duration::from_millis(10);
 /// How often a batch yields to other tasks while they keep adding tries.
 const ROUNDS_MAX: usize = 8;
 /// After this time without an answer a batch is silent. That is before its tries are repeated, so one of those can scout.
@@ -45,6 +52,7 @@ const SCOUT_LEAD: Duration = Duration::from_millis(500);
 pub(crate) struct Lanes {
     /// The number of tries in flight that could share a batch: first all but renewals, then renewals.
     under_way: [AtomicUsize; 2],
+    is_far: AtomicBool,
     /// Only those with a try or a request.
     in_use: Mutex<Vec<Lane>>,
 }
@@ -114,6 +122,11 @@ impl Lanes {
         UnderWay { count, has_others: count.fetch_add(1, Ordering::Relaxed) > 0 }
     }
 
+    /// Takes in the time that the quickest acquire has taken.
+    pub(crate) fn note_quickest(&self, time: Duration) {
+        self.is_far.store(time >= FAR_FROM, Ordering::Relaxed);
+    }
+
     /// Adds a try to the lane of its node.
     pub(crate) fn join<'a>(
         self: &'a Arc<Self>,
@@ -125,7 +138,8 @@ impl Lanes {
         let runtime = Handle::current().id();
         let key = LaneKey { endpoint: endpoint.clone(), is_of_renewals: kind.is_renewal(), runtime };
         let (reply, receiver) = oneshot::channel();
-        let operation = Operation { name: kind.name(), body: body.clone(), sending: Arc::clone(sending), reply };
+        let body = RequestBody::new(body.clone(), sending.queued_since);
+        let operation = Operation { name: kind.name(), body, sending: Arc::clone(sending), reply };
         self.update(nodes, &key, |lane| lane.queue.push_back(operation));
         Slot { lanes: self, kind, sending, reply: Some(receiver) }
     }
@@ -143,7 +157,7 @@ impl Lanes {
             in_use.len() - 1
         });
         let changed = change(&mut in_use[at]);
-        let requests: Vec<_> = std::iter::from_fn(|| in_use[at].next_request(router)).collect();
+        let requests: Vec<_> = std::iter::from_fn(|| in_use[at].next_request(router, self.batches_max())).collect();
         if in_use[at].requests == 0 && !in_use[at].has_scout {
             in_use.swap_remove(at);
         }
@@ -154,6 +168,12 @@ impl Lanes {
             tokio::spawn(RequestTask { lanes, exchange, router, key: key.clone(), has_ended: false }.run(request));
         }
         changed
+    }
+
+    /// How many requests a lane may have open at a node that takes batches.
+    fn batches_max(&self) -> usize {
+        let has_few_tries = self.under_way[0].load(Ordering::Relaxed) <= FAR_TRIES_MAX;
+        if has_few_tries && self.is_far.load(Ordering::Relaxed) { FAR_REQUESTS_MAX } else { REQUESTS_MAX }
     }
 
     fn in_use(&self) -> MutexGuard<'_, Vec<Lane>> {
@@ -214,7 +234,7 @@ impl Lane {
     }
 
     /// Begins another request, if there is a try and room for it.
-    fn next_request(&mut self, router: &Router) -> Option<Request> {
+    fn next_request(&mut self, router: &Router, batches_max: usize) -> Option<Request> {
         if self.is_gathering || self.first().is_none() {
             return None;
         }
@@ -225,7 +245,7 @@ impl Lane {
         }
         let takes_batches = *is_of_renewals || router.takes_batches(endpoint);
         // A node without batches gets as many requests as one batch has operations.
-        let requests_max = if takes_batches { REQUESTS_MAX } else { BATCH_OPERATIONS_MAX };
+        let requests_max = if takes_batches { batches_max } else { BATCH_OPERATIONS_MAX };
         if !is_of_renewals && self.requests >= requests_max {
             return None;
         }

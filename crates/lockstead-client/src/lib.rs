@@ -161,6 +161,7 @@ mod backup;
 mod batch_reply;
 mod batches;
 pub mod blocking;
+mod body;
 mod chores;
 mod clock;
 mod compat;
@@ -205,6 +206,7 @@ mod transport;
 mod tries;
 mod upgrade;
 mod verdict;
+mod waiters;
 mod watch;
 mod zone;
 

@@ -12,12 +12,9 @@ pub(crate) const SIZE_FIRST: usize = 64;
 const SIZE_MAX: usize = 2_048;
 /// A quick answer adds one step, so the limit grows by a quarter in each round trip.
 const STEPS_PER_PLACE: usize = 4;
-/// An answer may always take this much longer than the quickest one without counting as slow.
-const DELAY_MIN: Duration = Duration::from_millis(100);
-/// The quickest time rises this many times slower than the clock, so that a longer route becomes normal.
-const FORGETTING: u32 = 50;
-/// That rise ends here. Otherwise a lasting overload would become normal too.
-const FORGOTTEN_MAX: Duration = Duration::from_millis(500);
+/// An answer may always take this long. That leaves room for a route that gets longer, and is well below the second
+/// after which a request is sent again. On very long links, it may take 1.5 times as long as the quickest one.
+const SLOW_FROM: Duration = Duration::from_millis(500);
 /// An answer may take this many commits more. On a slow disk an acquire waits for a free request, for the commit before
 /// its own, and for that, however few are under way.
 const COMMITS_PER_ANSWER: u32 = 3;
@@ -28,23 +25,15 @@ const COMMIT_MAX: Duration = Duration::from_millis(400);
 #[derive(Clone, Debug)]
 pub(crate) struct Limit {
     steps: usize,
-    /// The time that the quickest of the recent answers took.
-    quickest: Duration,
+    quickest: Option<Duration>,
     /// The time that the commit of the last grant took.
     commit: Duration,
-    answered_at: Option<Instant>,
     halved_at: Option<Instant>,
 }
 
 impl Default for Limit {
     fn default() -> Self {
-        Self {
-            steps: SIZE_FIRST * STEPS_PER_PLACE,
-            quickest: Duration::ZERO,
-            commit: Duration::ZERO,
-            answered_at: None,
-            halved_at: None,
-        }
+        Self { steps: SIZE_FIRST * STEPS_PER_PLACE, quickest: None, commit: Duration::ZERO, halved_at: None }
     }
 }
 
@@ -60,33 +49,32 @@ impl Limit {
 
     /// Adapts to an acquire that got its place at `began`, and its answer `now`. The limit grows beyond its first size
     /// only while callers are `queued`, because only then do the answers show that the cluster can take so much.
-    pub(crate) fn note_answer(&mut self, began: Instant, now: Instant, queued: usize) {
-        let risen = |last: Instant| (self.quickest + (now - last) / FORGETTING).min(FORGOTTEN_MAX).max(self.quickest);
-        self.quickest = self.answered_at.map_or(Duration::MAX, risen).min(now - began);
-        self.answered_at = Some(now);
-        if self.is_slow(began, now) {
-            self.halve(began, now);
+    pub(crate) fn note_answer(&mut self, began: Instant, now: Instant, blocked: Duration, queued: usize) {
+        let took = now - began;
+        self.quickest = Some(self.quickest.map_or(took, |quickest| quickest.min(took)));
+        if self.is_slow(took) {
+            self.halve_if_slow(began, now, blocked);
         } else if queued > 0 || self.size() < SIZE_FIRST {
             self.steps = (self.steps + 1).min(SIZE_MAX * STEPS_PER_PLACE);
         }
     }
 
-    /// Adapts to an acquire that ends without an answer.
-    pub(crate) fn note_failure(&mut self, began: Instant, now: Instant) {
-        if self.is_slow(began, now) {
-            self.halve(began, now);
+    /// The time in which the program was `blocked` is not the cluster's fault. All acquires that were under way together
+    /// halve the limit only once.
+    pub(crate) fn halve_if_slow(&mut self, began: Instant, now: Instant, blocked: Duration) {
+        if self.is_slow((now - began).saturating_sub(blocked)) && self.halved_at.is_none_or(|at| began >= at) {
+            self.steps = (self.steps / 2).max(SIZE_MIN * STEPS_PER_PLACE);
+            self.halved_at = Some(now);
         }
     }
 
-    fn is_slow(&self, began: Instant, now: Instant) -> bool {
-        now - began > self.quickest + DELAY_MIN.max(self.quickest / 2) + COMMITS_PER_ANSWER * self.commit
+    /// The time that the quickest answer took; zero before the first.
+    pub(crate) fn quickest(&self) -> Duration {
+        self.quickest.unwrap_or_default()
     }
 
-    /// All acquires that were under way together halve the limit only once.
-    fn halve(&mut self, began: Instant, now: Instant) {
-        if self.halved_at.is_none_or(|halved_at| began >= halved_at) {
-            (self.steps, self.halved_at) = ((self.steps / 2).max(SIZE_MIN * STEPS_PER_PLACE), Some(now));
-        }
+    fn is_slow(&self, took: Duration) -> bool {
+        took > SLOW_FROM.max(self.quickest() * 3 / 2) + COMMITS_PER_ANSWER * self.commit
     }
 }
 
@@ -112,7 +100,7 @@ mod tests {
                 }
             }
             let (client, began, answered) = under_way.pop_front().unwrap();
-            limits[client].note_answer(began, answered, 1);
+            limits[client].note_answer(began, answered, Duration::ZERO, 1);
             (taken[client], now, with_room) = (taken[client] - 1, answered, client..client + 1);
             if (now - start).as_secs() >= 60 {
                 assert!(now - began < 1_000 * MS, "with {clients} clients an answer takes {:?}", now - began);
@@ -134,13 +122,13 @@ mod tests {
     #[test]
     fn one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back() {
         let (mut limit, start) = (Limit::default(), Instant::now());
-        limit.note_answer(start, start + MS, 0);
+        limit.note_answer(start, start + MS, Duration::ZERO, 0);
         for _ in 0..SIZE_FIRST {
-            limit.note_answer(start + 1_000 * MS, start + 5_000 * MS, 1);
+            limit.note_answer(start + 1_000 * MS, start + 5_000 * MS, Duration::ZERO, 1);
         }
         assert_eq!(limit.size(), SIZE_FIRST / 2);
         for _ in 0..1_000 {
-            limit.note_answer(start + 5_000 * MS, start + 5_001 * MS, 0);
+            limit.note_answer(start + 5_000 * MS, start + 5_001 * MS, Duration::ZERO, 0);
         }
         assert_eq!(limit.size(), SIZE_FIRST);
     }
@@ -148,22 +136,22 @@ mod tests {
     #[test]
     fn a_slow_disk_is_no_overload_but_an_old_grant_excuses_little() {
         let (mut limit, start) = (Limit::default(), Instant::now());
-        limit.note_answer(start, start + MS, 0);
+        limit.note_answer(start, start + MS, Duration::ZERO, 0);
         limit.note_grant(30_000, 29_700);
-        limit.note_answer(start + 1_000 * MS, start + 1_950 * MS, 1);
+        limit.note_answer(start + 1_000 * MS, start + 1_950 * MS, Duration::ZERO, 1);
         assert_eq!(limit.size(), SIZE_FIRST);
         limit.note_grant(30_000, 20_000);
-        limit.note_answer(start + 2_000 * MS, start + 4_000 * MS, 1);
+        limit.note_answer(start + 2_000 * MS, start + 4_000 * MS, Duration::ZERO, 1);
         assert_eq!(limit.size(), SIZE_FIRST / 2);
     }
 
     #[test]
     fn slow_failures_halve_the_limit_down_to_its_minimum() {
         let (mut limit, start) = (Limit::default(), Instant::now());
-        limit.note_failure(start, start + MS);
+        limit.halve_if_slow(start, start + MS, Duration::ZERO);
         assert_eq!(limit.size(), SIZE_FIRST);
         for second in 0..10 {
-            limit.note_failure(start + second * 1_000 * MS, start + (second + 1) * 1_000 * MS);
+            limit.halve_if_slow(start + second * 1_000 * MS, start + (second + 1) * 1_000 * MS, Duration::ZERO);
         }
         assert_eq!(limit.size(), SIZE_MIN);
     }

@@ -14,7 +14,7 @@ use crate::client::{Client, read, refused};
 use crate::error::CallError;
 use crate::exchange::Call;
 use crate::outcome::Reply;
-use crate::transport::Plan;
+use crate::transport::{Plan, Queueing};
 use crate::tries::Copies;
 use crate::verdict::is_json;
 
@@ -31,7 +31,7 @@ impl Client {
         // A later try waits for what is left of the wait.
         let plan = |waited| {
             let wait = wait.saturating_sub(waited);
-            Plan { call: call(request, wait), wait, kind: None }
+            Plan { call: call(request, wait), wait, kind: None, queueing: Queueing::No }
         };
         let decided = tries.until_decided(plan).await?;
         match decided.response.status {

@@ -44,8 +44,8 @@ pub struct InTheWay {
     pub is_done: bool,
     /// For a request with a schedule: the periods, and who has done the job.
     pub job: Option<Box<JobInTheWay>>,
-    /// Only for the `lockstead` program: the lock's pause.
-    #[doc(hidden)]
+    /// Set if an operator has paused the lock. Nobody else gets it either then, so don't take this for work that somebody
+    /// else does. The pause of a job is in [`AlreadyDone::paused`].
     pub paused: Option<Box<PauseBody>>,
 }
 

@@ -3,16 +3,25 @@
 //! `read_clocks` reads the two clocks of a [`crate::Moment`]. The first counts while the machine is suspended.
 
 #[cfg(unix)]
-pub(crate) use unix::{host_name, read_clocks};
+pub(crate) use unix::{has_few_descriptors_left, host_name, read_clocks};
 #[cfg(windows)]
 pub use windows::directory_of;
 #[cfg(windows)]
 pub(crate) use windows::{host_name, read_clocks};
 
+/// Windows doesn't limit the sockets of a process.
+#[cfg(windows)]
+pub(crate) fn has_few_descriptors_left() -> bool {
+    false
+}
+
 #[cfg(unix)]
 mod unix {
+    use std::os::fd::AsRawFd;
+    use std::os::unix::net::UnixDatagram;
     use std::time::Duration;
 
+    use rustix::process::{Resource, getrlimit};
     use rustix::time::{ClockId, clock_gettime};
 
     #[cfg(target_os = "linux")]
@@ -20,6 +29,16 @@ mod unix {
     /// On macOS, `CLOCK_MONOTONIC` goes on while the system is asleep: see `clock_gettime(3)`. `Instant` does not.
     #[cfg(not(target_os = "linux"))]
     const CLOCKS: [ClockId; 2] = [ClockId::Monotonic; 2];
+    const FEW_DESCRIPTORS: u64 = 32;
+
+    /// A new file descriptor always has the lowest number that is free.
+    pub(crate) fn has_few_descriptors_left() -> bool {
+        let Some(limit) = getrlimit(Resource::Nofile).current else { return false };
+        match UnixDatagram::unbound() {
+            Ok(probe) => u64::from(probe.as_raw_fd().unsigned_abs()) >= limit - FEW_DESCRIPTORS.min(limit / 4),
+            Err(error) => error.raw_os_error() == Some(rustix::io::Errno::MFILE.raw_os_error()),
+        }
+    }
 
     pub(crate) fn read_clocks() -> [Duration; 2] {
         CLOCKS.map(|clock| clock_gettime(clock).try_into().unwrap_or_default())

@@ -39,6 +39,16 @@ pub(crate) struct Plan {
     pub(crate) wait: Duration,
     /// The kind of operation, if the request may go in a batch.
     pub(crate) kind: Option<Kind>,
+    pub(crate) queueing: Queueing,
+}
+
+/// Whether a request belongs to a wait for a lock. If so, it gets its `queued_ms` when it is sent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Queueing {
+    No,
+    Yes,
+    /// It waits at the node, and its client has many other acquires open.
+    InCrowd,
 }
 
 impl Transport<'_> {

@@ -29,8 +29,9 @@ use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::exchange::{ANSWER_GRACE, Connection, Response, Sending, within};
 use crate::failures::{Failure, Failures};
+use crate::platform::has_few_descriptors_left;
 use crate::request::POLL_MAX;
-use crate::transport::{Plan, Transport};
+use crate::transport::{Plan, Queueing, Transport};
 
 /// After this time without an answer another node is asked. Longer than a change of leader takes.
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
@@ -181,7 +182,9 @@ impl<'a> Tries<'a> {
             repeat_age_min: age,
             answer_grace: age,
         };
-        Self { pace, ..Self::new(transport, Copies::Insist, Some(Duration::ZERO), time_max) }
+        let mut tries = Self::new(transport, Copies::Insist, Some(Duration::ZERO), time_max);
+        tries.pace = pace;
+        tries
     }
 
     /// The same tries, but the second one begins after this `silence` at the latest.
@@ -205,6 +208,23 @@ impl<'a> Tries<'a> {
     /// No try begins after this; `None` if the call never gives up.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.deadline
+    }
+
+    /// Moves the deadline.
+    pub(crate) fn extend(&mut self, more: Duration) {
+        self.deadline = self.deadline.and_then(|deadline| deadline.checked_add(more));
+    }
+
+    /// Lets the next call start elsewhere, because callers may always leave before a try counts as slow.
+    pub(crate) fn pass_over_silent_nodes(&self) {
+        for open in &self.open {
+            self.transport.router.failed(&open.endpoint);
+        }
+    }
+
+    /// Whether a request waits at a node, so that its silence says nothing.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.copies == Copies::One && self.open.iter().any(Open::may_take_effect)
     }
 
     /// Sets the copies of the next request, for a call that sends some requests with a wait and some without.
@@ -401,8 +421,11 @@ impl<'a> Tries<'a> {
         }
         let (waits, abandoned) = (self.copies == Copies::One, self.abandoned);
         let is_watched = waits && plan.wait > POLL_MAX;
-        let late_after = (waits && !is_watched).then(|| plan.wait + self.transport.patience(&endpoint, abandoned));
+        let patience = (waits && !is_watched).then(|| self.transport.patience(&endpoint, abandoned));
+        let wait = plan.wait;
         let mut sending = Sending::new(connection, self.time_for(plan.wait));
+        sending.queued_since = (plan.queueing != Queueing::No).then_some(self.started);
+        sending.is_in_crowd = plan.queueing == Queueing::InCrowd;
         if self.copies != Copies::Insist {
             sending.queue_time_max = until(self.deadline);
             sending.answer_grace = self.pace.answer_grace;
@@ -420,8 +443,8 @@ impl<'a> Tries<'a> {
                 }
             }
         });
-        if let Some(late_after) = late_after.filter(|late_after| *late_after < sending.time_max) {
-            answer = Box::pin(unless_late(answer, late_after, Arc::clone(&sending)));
+        if let Some(patience) = patience.filter(|patience| wait + *patience < sending.time_max) {
+            answer = Box::pin(unless_late(answer, wait, patience, Arc::clone(&sending)));
         }
         self.open.push(Open { endpoint, asked: Instant::now(), stage, sending, is_reported: false, answer });
     }
@@ -450,6 +473,10 @@ impl<'a> Tries<'a> {
         self.transport.router.served(&answered.endpoint);
         self.backoff = Backoff::new();
         self.failures.reset();
+        // Only a new connection has got through, so the idle ones are probably dead too.
+        if let Some(silent) = self.open.iter().find(|open| !open.is_repeat() && open.endpoint == answered.endpoint) {
+            self.transport.exchange.forget_idle_connections(silent.asked);
+        }
         // A try that has not connected yet must not be polled: that would send it.
         let sent = self.open.iter_mut().chain(&mut self.late).filter(|open| open.may_take_effect());
         let others = sent.filter_map(|open| match (&mut open.answer).now_or_never() {
@@ -466,7 +493,11 @@ impl<'a> Tries<'a> {
     }
 
     /// Takes in a try that settles nothing; an error if no other one can.
-    fn note(&mut self, Open { endpoint, stage, asked, .. }: &Open<'_>, failure: Failure) -> Result<(), CallError> {
+    fn note(
+        &mut self,
+        Open { endpoint, stage, asked, sending, .. }: &Open<'_>,
+        failure: Failure,
+    ) -> Result<(), CallError> {
         let router = self.transport.router;
         let failure = match failure {
             Failure::OtherCluster { expected, found } if router.is_given(endpoint) => {
@@ -488,7 +519,10 @@ impl<'a> Tries<'a> {
             self.left_alone.retain(|(node, _)| node != endpoint);
             self.left_alone.push((endpoint.clone(), Instant::now() + at_least(pause)));
         }
-        router.failed(endpoint);
+        // The lack of file descriptors says nothing about the node.
+        if !(sending.is_in_crowd && matches!(failure, Failure::NotSent(_)) && has_few_descriptors_left()) {
+            router.failed(endpoint);
+        }
         self.failures.note(router, endpoint, failure);
         let is_hopeless = match self.copies {
             // Whoever holds a lock goes on for as long as it lasts.
@@ -527,6 +561,15 @@ impl<'a> Tries<'a> {
     }
 }
 
+impl Drop for Tries<'_> {
+    fn drop(&mut self) {
+        // A guard that ends in the middle of a renewal says nothing about the node.
+        if self.copies != Copies::Insist && !self.is_waiting() {
+            self.pass_over_silent_nodes();
+        }
+    }
+}
+
 impl Open<'_> {
     fn is_repeat(&self) -> bool {
         self.sending.connection == Connection::New
@@ -548,17 +591,21 @@ pub(crate) fn until(at: Option<Instant>) -> Duration {
     at.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()))
 }
 
-/// Waits for the answer to a poll until that is late. A poll that has no connection by then is given up.
+/// Waits for the answer to a poll until that is late. A poll that gets no connection is given up without sitting out its wait.
 async fn unless_late(
     mut answer: Answering<'_>,
-    late_after: Duration,
+    wait: Duration,
+    patience: Duration,
     sending: Arc<Sending>,
 ) -> Result<Answer<'_>, Failure> {
-    match within(late_after, &mut answer).await {
-        Some(answer) => answer,
-        None if sending.has_connected() => Ok(Answer::Late(answer)),
-        None => Err(Failure::NotSent(sending.timed_out_after(late_after).to_string())),
+    let connect_time = wait.min(SILENCE) + patience;
+    if let Some(answer) = within(connect_time, &mut answer).await {
+        return answer;
     }
+    if !sending.has_connected() {
+        return Err(Failure::NotSent(sending.timed_out_after(connect_time).to_string()));
+    }
+    within(wait.saturating_sub(SILENCE), &mut answer).await.unwrap_or(Ok(Answer::Late(answer)))
 }
 
 /// Waits for the first try that ends, and takes it out.

@@ -54,8 +54,9 @@ async fn a_lost_answer_is_asked_for_again_with_the_same_request_id_and_the_time_
         // Even the first may go out a few milliseconds after the wait began.
         let queued_ms = asked_then.body["queued_ms"].as_u64().unwrap_or(0);
         assert!(at == 0 || queued_ms >= 10);
-        let whole_ms = queued_ms + asked_then.body["wait_ms"].as_u64().unwrap();
-        assert!((4_999..=5_000).contains(&whole_ms), "{whole_ms}");
+        // The wait is planned before the request has its connection, and `queued_ms` is read after that.
+        let wait_ms = asked_then.body["wait_ms"].as_u64().unwrap();
+        assert!(queued_ms + wait_ms >= 4_999 && (at == 0 || wait_ms <= 4_990), "{queued_ms} and {wait_ms}");
     }
     assert_eq!(granted.request_id.len(), 32);
     assert_ne!(asked[0].body["request_id"], *granted.request_id, "that one is cancelled");
