@@ -75,6 +75,12 @@ final class Acquisition {
 
   /** Returns a grant whose deadline has not passed, and that no late release can end. */
   Reply run() throws InterruptedException {
+    return claim.options().waitMs() > 0
+        ? engine.waiters.run(claim, waitUntilMs, this::runInTurn)
+        : runInTurn();
+  }
+
+  private Reply runInTurn() throws InterruptedException {
     boolean isQuiet = engine.admission.begin();
     try {
       while (true) {
@@ -151,7 +157,7 @@ final class Acquisition {
     Reply reply =
         isQuiet && Clock.nowMs() < waitUntilMs
             ? call.ask(() -> request(POLL_MS_MAX))
-            : engine.admission.admit(deadlineMs, () -> call.ask(() -> request(0)));
+            : engine.admission.admit(call, () -> request(0));
     while (true) {
       hasPlace = reply.is("held") && isContinued;
       if (reply.is("held") && (!hasPlace || Clock.nowMs() - begunMs >= POLL_MS_MAX / 2)) {

@@ -2,6 +2,8 @@ package lockstead;
 
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.LongSupplier;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -14,17 +16,24 @@ final class Admission {
   private static final int LIMIT_MAX = 2_048;
   private static final int QUIET_ACQUIRES_MAX = 8;
 
+  /** How long a response may always take, beside three commits. */
+  private static final long SLOW_FROM_MS = 500;
+
   /** Releases queue apart, with twice as many places, so that they keep up with the grants. */
   final Places releases = new Places(2 * LIMIT_FIRST);
 
   private final Places places = new Places(LIMIT_FIRST);
   private final AtomicInteger acquires = new AtomicInteger();
   private final ReentrantLock adapting = new ReentrantLock();
+  private final LagMeter lag;
   private double limit = LIMIT_FIRST;
-  private double quickestMs = 500;
+  private long quickestMs = -1; // before the first response
   private long commitMs;
-  private long adaptedAtMs;
   private long halvedAtMs;
+
+  Admission(Cluster cluster) {
+    lag = new LagMeter(cluster, places::hasQueue);
+  }
 
   /**
    * Counts an acquire as open. Returns whether so few are that it may wait at a node without a
@@ -40,41 +49,50 @@ final class Admission {
 
   /**
    * Asks while it has a place. Callers queue for one in order, until shortly before their deadline.
+   * Their time doesn't run while the program is blocked.
    */
-  Reply admit(long deadlineMs, Threads.Blocking<Reply> ask) throws InterruptedException {
-    long leftMs = deadlineMs - Clock.nowMs();
-    if (!places.take(deadlineMs - Math.min(1_000, leftMs / 2))) {
+  Reply admit(Call call, Supplier<Request> copies) throws InterruptedException {
+    long leftMs = call.deadlineMs() - Clock.nowMs();
+    long giveUpAtMs = call.deadlineMs() - Math.min(1_000, leftMs / 2);
+    long blockedAtArrivalMs = lag.blockedMs();
+    LongSupplier queuesUntilMs =
+        () -> {
+          lag.start();
+          return giveUpAtMs + lag.blockedMs() - blockedAtArrivalMs;
+        };
+    if (!places.take(queuesUntilMs)) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's acquires, so nothing was sent");
     }
     long begunMs = Clock.nowMs();
+    long blockedBeforeMs = lag.blockedMs();
+    call.extend(blockedBeforeMs - blockedAtArrivalMs);
     Reply reply = null;
     try {
-      reply = ask.run();
+      reply = call.ask(copies);
       return reply;
     } finally {
-      adapt(begunMs, reply);
+      adapt(begunMs, lag.blockedMs() - blockedBeforeMs, reply);
       places.add(1);
     }
   }
 
-  private void adapt(long begunMs, @Nullable Reply reply) {
+  private void adapt(long begunMs, long blockedMs, @Nullable Reply reply) {
     adapting.lock();
     try {
       long nowMs = Clock.nowMs();
       long tookMs = nowMs - begunMs;
-      if (reply != null) {
-        quickestMs =
-            Math.min((double) Math.min(tookMs, 500), quickestMs + (nowMs - adaptedAtMs) * 0.02);
-        adaptedAtMs = nowMs;
+      if (reply != null && (quickestMs < 0 || tookMs < quickestMs)) {
+        quickestMs = tookMs;
       }
       if (reply != null && reply.isSuccess()) {
         commitMs =
             Math.min(reply.body().number("ttl_ms") - reply.body().number("expires_in_ms"), 400);
       }
       int before = (int) limit;
-      if (tookMs > quickestMs + 3 * commitMs + Math.max(quickestMs / 2, 100)) {
-        if (begunMs >= halvedAtMs) {
+      long allowedMs = Math.max(SLOW_FROM_MS, quickestMs * 3 / 2) + 3 * commitMs;
+      if (tookMs > allowedMs) {
+        if (tookMs - blockedMs > allowedMs && begunMs >= halvedAtMs) {
           limit = Math.max(limit / 2, LIMIT_MIN);
           halvedAtMs = nowMs;
         }

@@ -38,11 +38,12 @@ final class Call {
   private static final long LOOK_MS = 250;
 
   private final Cluster cluster;
-  private final long deadlineMs;
   private final Map<Node, Tries> tries = new HashMap<>();
   private final IdentityHashMap<CompletableFuture<Reply>, Node> open = new IdentityHashMap<>();
   private final BlockingQueue<CompletableFuture<Reply>> ended = new LinkedBlockingQueue<>();
+  private long deadlineMs;
   private long pollLateMs;
+  private boolean isWaiting;
   private boolean mayHaveTakenEffect;
   private boolean hasWarned;
 
@@ -62,6 +63,14 @@ final class Call {
   /** A call with the client's timeout. */
   Call(Cluster cluster) {
     this(cluster, Clock.nowMs() + cluster.timeoutMs);
+  }
+
+  long deadlineMs() {
+    return deadlineMs;
+  }
+
+  void extend(long moreMs) {
+    deadlineMs += moreMs;
   }
 
   /** Whether any copy so far has ended without a response. */
@@ -85,6 +94,13 @@ final class Call {
     tries.clear();
     try {
       return untilDefinite(copies);
+    } catch (InterruptedException e) {
+      // The next call starts elsewhere, because callers may always leave before a copy counts as
+      // silent. If the node of a wait hangs, the cancel that follows finds that out.
+      if (!isWaiting) {
+        open.values().forEach(cluster::passOver);
+      }
+      throw e;
     } finally {
       mayHaveTakenEffect |= !open.isEmpty();
       open.keySet().forEach(copy -> copy.cancel(false));
@@ -138,6 +154,7 @@ final class Call {
     }
     Request request = copies.get();
     long waitMs = request.waitMs();
+    isWaiting = waitMs > 0;
     long lateMs = Transport.RESPONSE_MS_MAX;
     if (waitMs > 0 && nowMs + waitMs + pollLateMs < deadlineMs) {
       lateMs = Math.min(pollLateMs, lateMs);

@@ -68,11 +68,26 @@ final class Cluster {
     return nodes;
   }
 
+  /**
+   * Puts a node last. It is preferred again only once a response says so, however late the next
+   * call comes.
+   */
+  void passOver(Node node) {
+    node.noteTrouble();
+    if (node.url.equals(leaderUrl)) {
+      leaderUrl = "";
+    }
+    if (node.equals(lastAnswered)) {
+      lastAnswered = null;
+    }
+  }
+
+  /** Of the other nodes, the one whose last trouble is the longest ago comes first. */
   private long rankOf(Node node) {
     if (node.isTroubled()) {
       return node.troubledUntilMs;
     }
-    return node.url.equals(leaderUrl) ? -2 : node.equals(lastAnswered) ? -1 : 0;
+    return node.url.equals(leaderUrl) ? -2 : node.equals(lastAnswered) ? -1 : node.troubledUntilMs;
   }
 
   boolean hasAnswered() {

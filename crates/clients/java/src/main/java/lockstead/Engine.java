@@ -16,13 +16,15 @@ final class Engine {
   final Cluster cluster;
   final Chores chores;
   final Renewer renewer;
-  final Admission admission = new Admission();
+  final Admission admission;
+  final Waiters waiters = new Waiters();
   final Map<String, String> labels = Host.labels();
 
   private final AtomicLong allowedKeepMs = new AtomicLong(KEEP_MS_MIN);
 
   Engine(Cluster cluster) {
     this.cluster = cluster;
+    admission = new Admission(cluster);
     chores = new Chores(cluster);
     renewer = new Renewer(cluster);
   }
@@ -110,7 +112,7 @@ final class Engine {
 
   /** Releases a token. An interrupt doesn't stop it. */
   void release(Request release, long deadlineMs) {
-    if (!Threads.uninterruptibly(() -> admission.releases.take(deadlineMs))) {
+    if (!Threads.uninterruptibly(() -> admission.releases.take(() -> deadlineMs))) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's releases, so nothing was sent");
     }

@@ -54,6 +54,13 @@ public final class HeldException extends LocksteadException {
     return error.string("code").equals("already_done");
   }
 
+  /** Why an operator has paused the lock or the job. In a pause nobody does the work. */
+  public Optional<String> paused() {
+    return error.has("paused")
+        ? Optional.of(error.object("paused").string("reason"))
+        : Optional.empty();
+  }
+
   /** For a job that is already done: the run that has done it. */
   public Optional<Job.Run> lastSuccess() {
     return Job.Run.in(error, "last_success");

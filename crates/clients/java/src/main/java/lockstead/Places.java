@@ -6,6 +6,7 @@ import java.util.LinkedHashSet;
 import java.util.Set;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.LongSupplier;
 
 /**
  * A FIFO semaphore whose size can change.
@@ -24,8 +25,10 @@ final class Places {
     free = size;
   }
 
-  /** Returns false if no place was free by then. */
-  boolean take(long giveUpAtMs) throws InterruptedException {
+  /**
+   * Returns false if no place was free by then. That time is read only while queued, and may rise.
+   */
+  boolean take(LongSupplier giveUpAtMs) throws InterruptedException {
     CountDownLatch turn = new CountDownLatch(1);
     lock.lock();
     try {
@@ -39,7 +42,9 @@ final class Places {
     }
     boolean isTaken = false;
     try {
-      isTaken = turn.await(giveUpAtMs - Clock.nowMs(), MILLISECONDS);
+      do {
+        isTaken = turn.await(giveUpAtMs.getAsLong() - Clock.nowMs(), MILLISECONDS);
+      } while (!isTaken && Clock.nowMs() < giveUpAtMs.getAsLong());
       return isTaken;
     } finally {
       if (!isTaken) {

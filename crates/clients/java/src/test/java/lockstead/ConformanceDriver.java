@@ -93,6 +93,7 @@ final class ConformanceDriver {
           "fences", fences(e.lock()),
           "period", text(e.period()),
           "holder_period", text(e.holderPeriod()),
+          "paused", pauseOf(e),
           "already_done", e.isAlreadyDone(),
           "success_fence", fence(e.lastSuccess()));
     } catch (NotHolderException e) {
@@ -101,6 +102,17 @@ final class ConformanceDriver {
       return Map.of("error", "unavailable", "message", e.getMessage());
     } catch (RefusedException | IllegalArgumentException | DateTimeException e) {
       return Map.of("error", "refused", "message", e.getMessage());
+    }
+  }
+
+  /**
+   * By reflection, because this driver also runs with the last release, which may lack the method.
+   */
+  private static Object pauseOf(HeldException held) {
+    try {
+      return text((Optional<?>) HeldException.class.getMethod("paused").invoke(held));
+    } catch (ReflectiveOperationException e) {
+      return text(Optional.empty());
     }
   }
 
@@ -280,12 +292,13 @@ final class ConformanceDriver {
     }
   }
 
-  /** Starts all its callers at once. Each takes a lock of its own, and releases it. */
+  /** Starts all its callers at once. Each takes a lock, and releases it. */
   private Map<String, ?> burst(Json request) throws Exception {
     CountDownLatch go = new CountDownLatch(1);
     List<FutureTask<String>> calls = new ArrayList<>();
     for (int i = 0; i < request.number("count"); i++) {
-      String name = request.string("prefix") + i;
+      String name =
+          request.string("prefix") + i % request.number(request.has("locks") ? "locks" : "count");
       calls.add(
           new FutureTask<>(
               () -> {

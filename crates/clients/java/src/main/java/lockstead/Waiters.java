@@ -1,0 +1,55 @@
+package lockstead;
+
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.ConcurrentHashMap;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The bound on the callers with the same request that wait at the nodes, where each needs a
+ * connection. Further callers queue here, in order.
+ */
+final class Waiters {
+  private static final int AT_NODES_MAX = 128;
+
+  private final Map<Key, Line> lines = new ConcurrentHashMap<>();
+
+  /**
+   * The terms have the owner, so a nested acquire never queues behind callers that wait for its
+   * lock.
+   */
+  private record Key(Claim.Terms terms, boolean isPool, boolean keeps, @Nullable Object schedule) {}
+
+  private record Line(Places turns, int callers) {
+    /** Null once the last caller has left. */
+    @Nullable Line plus(int more) {
+      return callers + more == 0 ? null : new Line(turns, callers + more);
+    }
+  }
+
+  /**
+   * Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock
+   * is held.
+   */
+  Reply run(Claim claim, long waitUntilMs, Threads.Blocking<Reply> acquire)
+      throws InterruptedException {
+    LockOptions options = claim.options();
+    Key key =
+        new Key(
+            claim.terms(), claim.isPool(), options.keepMs() > 0, options.fields().get("schedule"));
+    Line line =
+        lines.compute(
+            key, (any, old) -> old == null ? new Line(new Places(AT_NODES_MAX), 1) : old.plus(1));
+    Places turns = Objects.requireNonNull(line).turns();
+    boolean hasTurn = false;
+    try {
+      hasTurn = turns.take(() -> waitUntilMs);
+      return acquire.run();
+    } finally {
+      if (hasTurn) {
+        turns.add(1);
+      }
+      lines.computeIfPresent(key, (any, old) -> old.plus(-1));
+    }
+  }
+}
