@@ -156,7 +156,22 @@ $answer = static function (array $request) use ($client, $second, &$locks, &$cro
                 return $caught === $failure ? ['failed' => true] : throw $caught;
             }
         case 'cancel':
-            return ['unsupported' => true];
+            unset($options['after']);
+            // PHP's own alarm counts whole seconds.
+            pcntl_signal(SIGCHLD, static function (): never {
+                throw new OverflowException();
+            });
+            $pipes = [];
+            $timer = proc_open(['sleep', (string) $request['after']], [], $pipes);
+            try {
+                $locks[$guard] = isset($options['pool']) ? $taker->lockAnyOf(...$options) : $taker->lock(...$options);
+                return ['fence' => $locks[$guard]->fence];
+            } catch (OverflowException) {
+                return ['cancelled' => true];
+            } finally {
+                pcntl_signal(SIGCHLD, SIG_DFL);
+                proc_terminate($timer);
+            }
         case 'get':
             $view = $client->get($name) ?? ['holders' => [], 'waiters' => []];
             return ['fences' => array_column($view['holders'], 'fence'), 'waiters' => count($view['waiters'])] + $view;
@@ -192,6 +207,16 @@ $answer = static function (array $request) use ($client, $second, &$locks, &$cro
     }
 };
 
+$parent = getmypid();
+pcntl_async_signals(true);
+// The child answers the present request and ends. Then the parent goes on.
+pcntl_signal(SIGUSR1, static function (): void {
+    $status = 0;
+    if (pcntl_fork() > 0) {
+        pcntl_wait($status);
+    }
+});
+
 while (true) {
     [$read, $write, $except] = [[STDIN], null, null];
     if (stream_select($read, $write, $except, 0, 50_000) === 0) {
@@ -209,13 +234,16 @@ while (true) {
         if ($error instanceof HeldException) {
             $said['fences'] = array_column($error->holders, 'fence');
             $said['name'] = $error->name;
+            $said['paused'] = $error->paused ?? null;
             $said['period'] = $error->period?->format(DATE_RFC3339);
             $said['holder_period'] = $error->holderPeriod?->format(DATE_RFC3339);
         }
         if ($error instanceof AlreadyDoneException) {
             $said += ['already_done' => true, 'success_fence' => $error->lastSuccess['fence'] ?? null];
-            $said['paused'] = $error->paused;
         }
     }
     echo json_encode((object) $said, JSON_THROW_ON_ERROR), "\n";
+    if (getmypid() !== $parent) {
+        break;
+    }
 }

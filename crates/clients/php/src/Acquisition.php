@@ -12,7 +12,7 @@ namespace Lockstead;
  */
 final class Acquisition
 {
-    /** The leader keeps a place for 2 s, and the next poll needs some of that time to get there. */
+    /** An older leader keeps a place for only 2 s, and the next poll needs some of that time to get there. */
     private const BETWEEN_POLLS_SECONDS_MAX = 1.0;
     /** Bounds the releases that were put off for this acquire, because the caller waits for them. */
     private const CLEANUP_SECONDS_MAX = 3.0;

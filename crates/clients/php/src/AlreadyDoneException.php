@@ -22,7 +22,7 @@ final class AlreadyDoneException extends HeldException
         ?DateTimeImmutable $period,
         public readonly ?DateTimeImmutable $nextPeriod,
         public readonly ?array $lastSuccess,
-        public readonly ?string $paused = null,
+        ?string $paused = null,
     ) {
         $message = 'the period ' . ($period === null ? '' : Timestamp::format($period) . ' ') . 'is already done';
         if ($paused !== null) {
@@ -30,6 +30,6 @@ final class AlreadyDoneException extends HeldException
         } elseif ($lastSuccess !== null) {
             $message .= ': ' . ($lastSuccess['host'] ?? 'an unnamed host') . " ran the job at $lastSuccess[started_at]";
         }
-        parent::__construct($message, 'already_done', [], $name, period: $period);
+        parent::__construct($message, 'already_done', [], $name, period: $period, paused: $paused);
     }
 }

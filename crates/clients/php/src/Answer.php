@@ -127,6 +127,7 @@ final class Answer
                     $this->time('period'),
                     $this->time('holder_period'),
                     $isOfPool,
+                    $this->pauseReason(),
                 ),
             $this->code === 'not_holder' => new NotHolderException($message, $this->code),
             default => new RefusedException($message, $this->code ?? ''),
@@ -166,7 +167,7 @@ final class Answer
         return is_array($warnings) ? array_values(array_filter($warnings, is_string(...))) : [];
     }
 
-    /** Why the job of an `already_done` is paused. Null if it is not. */
+    /** Why the lock or the job of a refusal is paused. Null if it is not. */
     public function pauseReason(): ?string
     {
         /** @var array<array-key, mixed>|scalar|null $pause */

@@ -4,6 +4,8 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
+use Throwable;
+
 /**
  * One call to the cluster: as many tries as it takes, some of them side by side, until a node decides.
  *
@@ -59,6 +61,9 @@ final class Call
         $this->request->content();
         try {
             $answer = $this->decide();
+        } catch (Throwable $interruption) {
+            $this->passOverSilentNodes();
+            throw $interruption;
         } finally {
             $this->close();
         }
@@ -80,6 +85,21 @@ final class Call
     {
         foreach ($this->open as $try) {
             $this->drop($try);
+        }
+    }
+
+    /**
+     * Lets the next call start elsewhere, because callers may always leave before a try counts as slow. The silence of
+     * a wait says nothing. If its node hangs, the cancel that follows finds that out.
+     */
+    private function passOverSilentNodes(): void
+    {
+        foreach ($this->open as $try) {
+            // Only after this is it known whether the request was sent.
+            $this->drop($try);
+            if ($try->status === 0 && ($try->wait <= 0 || $try->copies === 0)) {
+                $this->cluster->nodes->failed($try->node);
+            }
         }
     }
 

@@ -29,6 +29,7 @@ class HeldException extends LocksteadException
      * @param DateTimeImmutable|null $period       with a schedule: when the period began that you asked for
      * @param DateTimeImmutable|null $holderPeriod with a schedule: the period that the holder runs, if it runs one
      * @param bool $isOfPool whether the lock is the first of a pool that has no free lock
+     * @param string|null $paused why an operator has paused the lock or the job; null if neither is paused
      */
     public function __construct(
         string $message,
@@ -40,6 +41,7 @@ class HeldException extends LocksteadException
         public readonly ?DateTimeImmutable $period = null,
         public readonly ?DateTimeImmutable $holderPeriod = null,
         bool $isOfPool = false,
+        public readonly ?string $paused = null,
     ) {
         // An older node shows all holders, and doesn't count them.
         $this->holderCount = max($holderCount, count($holders));
