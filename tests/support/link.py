@@ -19,10 +19,10 @@ from tests.support.ports import LOOPBACK
 class Listener:
     """An address in front of one node, with a thread for each connection."""
 
-    def __init__(self, node, listens_at):
+    def __init__(self, node, listens_at, port=0):
         self.lead_to(node)
         family = socket.AF_INET6 if ":" in listens_at else socket.AF_INET
-        self.listener = socket.create_server((listens_at, 0), family=family, backlog=100)
+        self.listener = socket.create_server((listens_at, port), family=family, backlog=100)
         self.url = url_of(self.listener, "https" if node.certificates else "http")
         self.clients = []
         threading.Thread(target=self.accept, daemon=True).start()
@@ -60,9 +60,9 @@ class Listener:
 class Tunnel(Listener):
     """A TCP proxy, for nodes that speak TLS. Each new connection is silent for `delay` seconds."""
 
-    def __init__(self, node, listens_at=LOOPBACK, delay=0):
+    def __init__(self, node, listens_at=LOOPBACK, delay=0, port=0):
         self.delay = delay
-        super().__init__(node, listens_at)
+        super().__init__(node, listens_at, port)
 
     def pass_on(self, client):
         time.sleep(self.delay)

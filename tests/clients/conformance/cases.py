@@ -401,14 +401,24 @@ def a_waiter_that_was_killed_does_not_get_the_lock(t):
 
 
 @case
+@not_for("cli", because="its own tests cover pauses")
+def a_refusal_says_why_a_lock_is_paused(t):
+    client = t.client()
+    t.cluster.hold(t.lock())
+    expect(client("lock", name=t.lock()), error="held", paused=None)
+    t.cluster.ask("/v1/admin/locks/pause", {"name": t.lock(), "reason": "a migration"})
+    for terms in {}, {"schedule": "0 3 * * *", "zone": "UTC"}:
+        refusal = client("lock", name=t.lock(), **terms)
+        expect(refusal, error="held", paused="a migration", message=containing("a migration"))
+
+
+@case
 def a_cancelled_wait_leaves_the_queue_at_once(t):
     client, lock = t.client(), t.lock()
     t.cluster.hold(lock)
     client.begin("cancel", name=lock, wait=100, after=1)
-    seen = client.answer()
-    if "unsupported" not in seen:
-        expect(seen, cancelled=True)
-        eventually("nobody waits any more", lambda: t.cluster.get(lock)["waiters"] == 0, within=5)
+    expect(client.answer(), cancelled=True)
+    eventually("nobody waits any more", lambda: t.cluster.get(lock)["waiters"] == 0, within=5)
 
 
 @case
@@ -422,8 +432,6 @@ def a_wait_that_is_cancelled_while_it_is_granted_leaves_no_lock_behind(t):
         time.sleep(max(0, begun + 0.4 - early_ms / 1_000 - time.monotonic()))
         t.cluster.release(held)
         seen = client.answer()
-        if "unsupported" in seen:
-            return
         if "cancelled" not in seen:
             expect(seen, fence=above(held["fence"]))
             expect(client("unlock", name=lock))

@@ -78,7 +78,6 @@ def an_older_cluster_gets_back_what_the_second_copy_of_a_refused_acquire_was_gra
 
 @case
 @needs_fallbacks
-@not_for("php", "php-sockets", because="PHP can't cancel a call")
 def an_older_cluster_gets_back_a_grant_that_a_cancelled_acquire_has_not_seen(t):
     link, lock = t.link(level=3, knows_later_levels=True), t.lock()
     client = t.client(link.url)

@@ -107,5 +107,5 @@ def a_lock_that_is_freed_between_two_polls_goes_to_the_waiter_whose_turn_it_is_a
     link.spoil_answer_to(ACQUIRE, free_the_lock)
     expect(t.client(link.url)("lock", name=lock, wait=200), fence=above(held["fence"]))
     eventually("the stranger is answered", is_freed.is_set)
-    if stranger["seconds"] < 1:  # A place is kept for two seconds only.
+    if stranger["seconds"] < 1:  # A place is kept for a few seconds only.
         expect({"was_passed": "token" in stranger}, was_passed=False)

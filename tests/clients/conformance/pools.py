@@ -133,7 +133,6 @@ def pools_get_a_lock_back_whose_grant_is_over_when_it_arrives(t):
 
 
 @case
-@not_for("php", "php-sockets", because="its driver can't cancel a call")
 def pools_are_left_as_they_were_by_a_cancelled_wait(t):
     client, pool = t.client(), pool_of(t, 2)
     held = [t.cluster.hold(name) for name in pool]
@@ -146,7 +145,6 @@ def pools_are_left_as_they_were_by_a_cancelled_wait(t):
 
 
 @case
-@not_for("php", "php-sockets", because="its driver can't cancel a call")
 def pools_get_a_lock_back_whose_answer_has_not_come_when_the_call_is_cancelled(t):
     first, second = pool = pool_of(t, 2)
     t.cluster.hold(first)

@@ -132,7 +132,6 @@ def refuse_an_acquire_whose_second_copy_is_granted(t, link):
 
 
 @case
-@not_for("php", "php-sockets", because="PHP can't cancel a call")
 def an_acquire_that_is_cancelled_gives_back_a_grant_that_it_has_not_seen(t):
     link, lock = t.link(), t.lock()
     client = t.client(link.url)
