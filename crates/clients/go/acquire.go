@@ -24,7 +24,7 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 		}
 	}
 	for {
-		granted, deadline, err := c.obtain(ctx, body, b)
+		granted, deadline, err := c.obtain(ctx, &body, b)
 		if err != nil || body.Owner == nil {
 			return granted, deadline, explainTTL(err, body.givenTTL)
 		}
@@ -38,8 +38,10 @@ func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant
 	}
 }
 
-// obtain asks until it has a grant that is still valid, and also returns until when to count on it.
-func (c *Client) obtain(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
+// obtain is askUntilValid, once the client has a place for it.
+//
+// In a surge, tens of thousands of callers wait in here. So it has few variables, or each goroutine would double its stack.
+func (c *Client) obtain(ctx context.Context, body *acquisition, b budget) (grant, time.Duration, error) {
 	asked := body.claim()
 	if err := processRegistry.awaitReleases(ctx, c, asked, b); err != nil {
 		return grant{}, 0, err
@@ -50,6 +52,12 @@ func (c *Client) obtain(ctx context.Context, body acquisition, b budget) (grant,
 	}
 	defer ticket.close()
 	b.timeout += ticket.extraTime
+	return c.askUntilValid(ctx, body, asked, b, ticket)
+}
+
+// askUntilValid asks until it has a grant that is still valid, and also returns until when to count on it.
+func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked claim, b budget, ticket *ticket) (grant, time.Duration, error) {
+	body := *wanted
 	body.Metadata = metadata(body.Labels)
 	hasWaited := false
 	// Both checks come right before a request, because a new client doesn't know its cluster earlier.

@@ -37,12 +37,11 @@ type admission struct {
 
 // ticket is an acquire that was admitted. One goroutine owns it.
 type ticket struct {
-	admission     *admission
-	began         time.Duration
-	blockedBefore time.Duration // what the lag meter showed at began
-	extraTime     time.Duration // for how long the program was blocked while the caller was queued
-	hasPlace      bool
-	isBusy        bool // The client had many acquires open.
+	admission *admission
+	began     time.Duration
+	extraTime time.Duration // for how long the program was blocked while the caller was queued
+	hasPlace  bool
+	isBusy    bool // The client had many acquires open.
 }
 
 // enter waits for a place. It gives up while the caller still has some time, because a place would be wasted on a caller
@@ -51,53 +50,52 @@ type ticket struct {
 //
 // The budget doesn't run while the program is blocked. The deadline of the context does.
 func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
+	contextStay := stayByContext(ctx)
+	budgetStay := stayByBudget(b)
 	a.mu.Lock()
 	if ahead := a.queue.Len(); ahead == 0 {
 		a.pace = pace{}
 		a.ownPace = pace{}
-	} else if stay := stayByContext(ctx); a.pace.isHopeless(ahead, stay) || a.ownPace.isHopeless(ahead, stayByBudget(b)) {
+	} else if a.pace.isHopeless(ahead, contextStay) || a.ownPace.isHopeless(ahead, budgetStay) {
 		trouble := a.trouble
 		a.mu.Unlock()
-		time.Sleep(min(stay, hopelessStay))
+		time.Sleep(min(contextStay, hopelessStay))
 		return nil, unsent(ctx, trouble)
 	}
-	defer a.mu.Unlock()
 	a.open++
 	t := &ticket{admission: a, hasPlace: true, isBusy: a.open > quietAcquiresMax}
-	blockedAtArrival := a.lag.blocked()
 	if a.taken < int(a.limit.size) {
 		a.taken++
-	} else if !a.awaitPlace(ctx, b) {
-		a.open--
-		return nil, unsent(ctx, a.trouble)
+		a.mu.Unlock()
+		t.began = now()
+		return t, nil
 	}
-	t.began = now()
-	t.blockedBefore = a.lag.blocked()
-	t.extraTime = t.blockedBefore - blockedAtArrival
-	return t, nil
-}
-
-// awaitPlace queues, and says whether the caller has got a place. It needs the mutex, and unlocks it while it waits.
-func (a *admission) awaitPlace(ctx context.Context, b budget) bool {
 	admitted := make(chan struct{})
 	queued := a.queue.PushBack(admitted)
-	a.lag.run(&a.mu, func() bool { return a.queue.Len() > 0 })
+	a.lag.run(&a.mu, &a.queue)
+	blockedBefore := a.lag.blocked()
+	a.mu.Unlock()
+
 	arrived := now()
-	contextStay := stayByContext(ctx)
-	budgetStay := stayByBudget(b) - a.lag.blocked()
-	for {
-		left := min(contextStay, budgetStay+a.lag.blocked()) - (now() - arrived)
+	for left := min(contextStay, budgetStay); ; {
+		awaitTurn(ctx, admitted, left)
+		t.began = now()
+		a.mu.Lock()
+		t.extraTime = a.lag.blocked() - blockedBefore
+		if isClosed(admitted) {
+			a.mu.Unlock()
+			return t, nil
+		}
+		left = min(contextStay, budgetStay+t.extraTime) - (t.began - arrived)
 		if left <= 0 || ctx.Err() != nil {
-			a.queue.Remove(queued)
-			return false
+			break
 		}
 		a.mu.Unlock()
-		awaitTurn(ctx, admitted, max(left, lagTick))
-		a.mu.Lock()
-		if isClosed(admitted) {
-			return true
-		}
 	}
+	defer a.mu.Unlock()
+	a.queue.Remove(queued)
+	a.open--
+	return nil, unsent(ctx, a.trouble)
 }
 
 // awaitTurn returns when the channel is closed, the context ends, or the time is over.
@@ -158,11 +156,10 @@ func (t *ticket) noteAnswer(answered answer) {
 			a.limit.noteGrant(granted.lease)
 		}
 		at := now()
-		blocked := a.lag.blocked()
-		a.limit.noteAnswer(t.began, at, blocked-t.blockedBefore, a.queue.Len() > 0)
+		a.limit.noteAnswer(t.began, at, a.queue.Len() > 0)
 		a.isFar.Store(a.limit.quickest >= farFrom)
 		a.pace.noteAnswer(at, a.limit.size)
-		a.ownPace.noteAnswer(at-blocked, a.limit.size)
+		a.ownPace.noteAnswer(at-a.lag.blocked(), a.limit.size)
 		a.trouble = ""
 	})
 }
@@ -171,7 +168,7 @@ func (t *ticket) noteAnswer(answered answer) {
 func (t *ticket) beginWait() { t.leave(func(*admission) {}) }
 
 func (t *ticket) close() {
-	t.leave(func(a *admission) { a.limit.halveIfSlow(t.began, now(), a.lag.blocked()-t.blockedBefore) })
+	t.leave(func(a *admission) { a.limit.halveIfSlow(t.began, now()) })
 	t.admission.mu.Lock()
 	defer t.admission.mu.Unlock()
 	t.admission.open--

@@ -31,7 +31,7 @@ func fleet(clients int, roundTrip func(at time.Duration) time.Duration) (used fl
 	}
 	for a := underWay[0]; a.ends < length; a = underWay[0] {
 		underWay = underWay[1:]
-		limits[a.client].noteAnswer(a.began, a.ends, 0, true)
+		limits[a.client].noteAnswer(a.began, a.ends, true)
 		taken[a.client]--
 		fill(a.client, a.ends)
 		if a.ends > length*2/3 {
@@ -56,15 +56,15 @@ func TestLimitFillsTheClusterAndCausesNoCopies(t *testing.T) {
 
 func TestOnePauseHalvesTheLimitOnceAndAQuietClientGetsItBack(t *testing.T) {
 	l := limit{size: limitFirst}
-	l.noteAnswer(0, time.Millisecond, 0, false)
+	l.noteAnswer(0, time.Millisecond, false)
 	for range limitFirst {
-		l.noteAnswer(time.Second, 5*time.Second, 0, true)
+		l.noteAnswer(time.Second, 5*time.Second, true)
 	}
 	if l.size != limitFirst/2 {
 		t.Error("after the pause:", l.size)
 	}
 	for range 1_000 {
-		l.noteAnswer(5*time.Second, 5*time.Second+time.Millisecond, 0, false)
+		l.noteAnswer(5*time.Second, 5*time.Second+time.Millisecond, false)
 	}
 	if l.size != limitFirst {
 		t.Error("later:", l.size)
@@ -73,24 +73,23 @@ func TestOnePauseHalvesTheLimitOnceAndAQuietClientGetsItBack(t *testing.T) {
 
 func TestASlowDiskIsNoOverload(t *testing.T) {
 	l, ttl, left := limit{size: limitFirst}, int64(30_000), int64(29_700)
-	l.noteAnswer(0, time.Millisecond, 0, false)
+	l.noteAnswer(0, time.Millisecond, false)
 	l.noteGrant(lease{TTL: &ttl, ExpiresIn: &left})
-	l.noteAnswer(time.Second, 1_950*time.Millisecond, 0, true)
+	l.noteAnswer(time.Second, 1_950*time.Millisecond, true)
 	if l.size <= limitFirst {
 		t.Error("after three commits:", l.size)
 	}
 	left = 20_000
 	l.noteGrant(lease{TTL: &ttl, ExpiresIn: &left})
-	if l.noteAnswer(2*time.Second, 4*time.Second, 0, true); l.size >= limitFirst {
+	if l.noteAnswer(2*time.Second, 4*time.Second, true); l.size >= limitFirst {
 		t.Error("after an old grant:", l.size)
 	}
 }
 
-func TestNeitherALongerRouteNorABlockedProgramIsAnOverload(t *testing.T) {
+func TestALongerRouteIsNoOverload(t *testing.T) {
 	l := limit{size: limitFirst}
-	l.noteAnswer(0, time.Millisecond, 0, false)
-	l.noteAnswer(time.Second, 1_300*time.Millisecond, 0, false)
-	l.noteAnswer(2*time.Second, 6*time.Second, 3_900*time.Millisecond, true)
+	l.noteAnswer(0, time.Millisecond, false)
+	l.noteAnswer(time.Second, 1_300*time.Millisecond, false)
 	if l.size != limitFirst {
 		t.Error(l.size)
 	}

@@ -1,13 +1,14 @@
 package lockstead
 
 import (
+	"container/list"
 	"runtime"
 	"sync"
 	"time"
 )
 
 // lagTick is how often a lagMeter checks that the program runs. A check may be late by as much without counting.
-const lagTick = 10 * time.Millisecond
+const lagTick = 100 * time.Millisecond
 
 // lagMeter adds up the time in which the program was blocked: it was stopped, or its own work took all its CPUs. That
 // shows as a timer that is late. The methods need the mutex that is given to run.
@@ -26,9 +27,9 @@ func (m *lagMeter) blocked() time.Duration {
 	return m.before
 }
 
-// run measures for as long as isNeeded says.
-func (m *lagMeter) run(mu *sync.Mutex, isNeeded func() bool) {
-	if m.dueAt != 0 || !isNeeded() {
+// run measures for as long as the queue has callers.
+func (m *lagMeter) run(mu *sync.Mutex, queue *list.List) {
+	if m.dueAt != 0 || queue.Len() == 0 {
 		return
 	}
 	m.dueAt = now() + lagTick
@@ -38,6 +39,6 @@ func (m *lagMeter) run(mu *sync.Mutex, isNeeded func() bool) {
 		defer mu.Unlock()
 		m.before = m.blocked()
 		m.dueAt = 0
-		m.run(mu, isNeeded)
+		m.run(mu, queue)
 	})
 }

@@ -10,7 +10,7 @@ const (
 	limitStep = 0.25
 	// slowFrom is how long an answer may always take. That leaves room for a route that gets longer, and is well below the
 	// second after which a request is sent again. On very long links, it may take 1.5 times as long as the quickest one.
-	slowFrom = 500 * time.Millisecond
+	slowFrom = 400 * time.Millisecond
 	// commitsPerAnswer is how many commits an answer may take in addition. On a slow disk an acquire waits for a free
 	// request, for the commit before its own, and for that, however few are under way.
 	commitsPerAnswer = 3
@@ -34,22 +34,24 @@ func (l *limit) noteGrant(granted lease) {
 
 // noteAnswer adapts the limit to an acquire that began at began, and was answered at the moment at. The limit grows beyond
 // its first size only while it keeps callers back, since only then do the answers show that the cluster can take so much.
-func (l *limit) noteAnswer(began, at, blocked time.Duration, keepsBack bool) {
+func (l *limit) noteAnswer(began, at time.Duration, keepsBack bool) {
 	took := at - began
 	if l.quickest == 0 || took < l.quickest {
 		l.quickest = took
 	}
 	if l.isSlow(took) {
-		l.halveIfSlow(began, at, blocked)
+		l.halveIfSlow(began, at)
 	} else if keepsBack || l.size < limitFirst {
 		l.size = min(l.size+limitStep, limitMax)
 	}
 }
 
-// halveIfSlow doesn't blame the cluster for the time in which the program was blocked. All acquires that were under way
-// together halve the limit only once.
-func (l *limit) halveIfSlow(began, at, blocked time.Duration) {
-	if l.isSlow(at-began-blocked) && began >= l.halvedAt {
+// halveIfSlow halves the limit only once for all acquires that were under way together.
+//
+// The time in which the program was blocked counts here. A Go program is mostly blocked by a lack of CPU, and gets more
+// done with a lower limit then. That turns nobody away, since this time doesn't count against a queued caller.
+func (l *limit) halveIfSlow(began, at time.Duration) {
+	if l.isSlow(at-began) && began >= l.halvedAt {
 		l.size = max(l.size/2, limitMin)
 		l.halvedAt = at
 	}

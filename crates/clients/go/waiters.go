@@ -3,7 +3,7 @@ package lockstead
 import (
 	"container/list"
 	"context"
-	"strings"
+	"hash/maphash"
 	"sync"
 )
 
@@ -11,35 +11,40 @@ import (
 const waitersMax = 128
 
 // waiters queues the further callers in the client, in order. The zero value is empty.
+//
+// In a surge, most callers have a lock of their own. They cost no allocation here, and nothing for the garbage collector.
 type waiters struct {
-	mu    sync.Mutex
-	lines map[waitKey]*waitLine // only those that have a caller
+	mu      sync.Mutex
+	atNodes map[waitKey]int        // never 0
+	queues  map[waitKey]*list.List // of chan struct{}, which is closed at its caller's turn; only where waitersMax are at the nodes
 }
 
-// waitKey is equal for callers that a node would serve one after the other, or all at once. It has the owner, so a nested
-// acquire never queues behind callers that wait for its lock.
-type waitKey struct {
-	names, owner, schedule string
-	permits, limit         int
-	isPool, unlessDone     bool
-}
+// waitKey is a hash that is equal for callers that a node would serve one after the other, or all at once. It covers the
+// owner, so a nested acquire never queues behind callers that wait for its lock.
+type waitKey uint64
 
-// waitLine is the callers with one key. Its queue is empty unless waitersMax are at the nodes.
-type waitLine struct {
-	atNodes int
-	queue   list.List // of chan struct{}, which is closed at its caller's turn
-}
+var waitKeySeed = maphash.MakeSeed()
 
 func (a *acquisition) waitKey() waitKey {
-	asked := a.claim()
-	key := waitKey{
-		names: strings.Join(asked.names, "\x00"), owner: asked.owner, permits: asked.permits, limit: asked.limit,
-		isPool: asked.isPool, unlessDone: a.UnlessDone,
+	type terms struct {
+		names                 uint64
+		mode, owner, schedule string
+		permits, limit        int
+		isPool, unlessDone    bool
+	}
+	asked := terms{mode: a.Mode, permits: a.Permits, limit: a.Limit, isPool: a.AnyOf != nil, unlessDone: a.UnlessDone}
+	for _, names := range [][]string{{a.Name}, a.Also, a.AnyOf} {
+		for _, name := range names {
+			asked.names += maphash.String(waitKeySeed, name)
+		}
+	}
+	if a.Owner != nil {
+		asked.owner = *a.Owner
 	}
 	if a.due != nil {
-		key.schedule = a.due.schedule
+		asked.schedule = a.due.schedule
 	}
-	return key
+	return waitKey(maphash.Comparable(waitKeySeed, asked))
 }
 
 // enter returns true at the caller's turn, which must end with leave. It returns false at the end of the context or of the
@@ -47,24 +52,25 @@ func (a *acquisition) waitKey() waitKey {
 func (w *waiters) enter(ctx context.Context, key waitKey, b budget) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.lines == nil {
-		w.lines = map[waitKey]*waitLine{}
+	if w.atNodes == nil {
+		w.atNodes = map[waitKey]int{}
+		w.queues = map[waitKey]*list.List{}
 	}
-	line := w.lines[key]
-	if line == nil {
-		line = new(waitLine)
-		w.lines[key] = line
-	}
-	if line.atNodes < waitersMax {
-		line.atNodes++
+	if w.atNodes[key] < waitersMax {
+		w.atNodes[key]++
 		return true
 	}
+	queue := w.queues[key]
+	if queue == nil {
+		queue = list.New()
+		w.queues[key] = queue
+	}
 	turn := make(chan struct{})
-	queued := line.queue.PushBack(turn)
+	queued := queue.PushBack(turn)
 	w.mu.Unlock()
 	awaitTurn(ctx, turn, b.start+b.wait-now())
 	w.mu.Lock()
-	line.queue.Remove(queued)
+	queue.Remove(queued)
 	return isClosed(turn)
 }
 
@@ -72,13 +78,13 @@ func (w *waiters) enter(ctx context.Context, key waitKey, b budget) bool {
 func (w *waiters) leave(key waitKey) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	line := w.lines[key]
-	if next := line.queue.Front(); next != nil {
-		close(line.queue.Remove(next).(chan struct{}))
+	if queue := w.queues[key]; queue != nil && queue.Len() > 0 {
+		close(queue.Remove(queue.Front()).(chan struct{}))
 		return
 	}
-	line.atNodes--
-	if line.atNodes == 0 {
-		delete(w.lines, key)
+	delete(w.queues, key)
+	w.atNodes[key]--
+	if w.atNodes[key] == 0 {
+		delete(w.atNodes, key)
 	}
 }
