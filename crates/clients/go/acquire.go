@@ -19,8 +19,9 @@ func (a acquisition) request() request {
 // acquire takes a lock, and also returns until when to count on it. It returns no token that a late release could end.
 func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
 	if b.wait > 0 {
-		if key := body.waitKey(); c.waiters.enter(ctx, key, b) {
-			defer c.waiters.leave(key)
+		key := body.waitKey()
+		if shard := &c.waiters[key%waiterShards]; shard.enter(ctx, key, b) {
+			defer shard.leave(key)
 		}
 	}
 	for {

@@ -45,7 +45,7 @@ type Client struct {
 	longestKeep atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
 	renewer     *renewer
 	admission   admission
-	waiters     waiters
+	waiters     [waiterShards]waiters
 	chores      chores
 	freeInboxes sync.Pool // not of the process, since a channel must not leave a bubble of testing/synctest
 

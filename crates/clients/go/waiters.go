@@ -10,6 +10,9 @@ import (
 // waitersMax is how many callers with the same request may wait at the nodes. Each needs a connection there.
 const waitersMax = 128
 
+// waiterShards is into how many parts a client splits them, so that the callers of different locks rarely share a mutex.
+const waiterShards = 64
+
 // waiters queues the further callers in the client, in order. The zero value is empty.
 //
 // In a surge, most callers have a lock of their own. They cost no allocation here, and nothing for the garbage collector.
