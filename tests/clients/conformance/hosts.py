@@ -4,6 +4,8 @@ import os
 import signal
 import time
 
+import pytest
+
 from tests.clients.conformance.answers import ACQUIRE
 from tests.clients.conformance.names import Disguise
 from tests.clients.conformance.overload import BURSTING, asked_for, needs_many_callers, paused_link
@@ -13,6 +15,9 @@ from tests.support.expect import FENCE, above, between, eventually, expect
 # So many callers of one client may wait for one lock at the nodes.
 WAITERS_MAX = 128
 CROWD = WAITERS_MAX + 12
+
+# Hundreds of connections through this process's proxies would make the cases beside them late.
+with_a_crowd = pytest.mark.full
 
 
 def queue_length(t, name):
@@ -61,6 +66,7 @@ def the_time_in_which_a_program_is_stopped_does_not_count_against_its_queued_cal
 
 @case
 @needs_many_callers
+@with_a_crowd
 def further_waiters_for_one_lock_queue_in_the_client_and_hold_up_no_nested_acquire(t):
     link = t.link()
     client = t.client(link.url, timeout=60)
@@ -90,6 +96,7 @@ def further_waiters_for_one_lock_queue_in_the_client_and_hold_up_no_nested_acqui
 
 @case
 @needs_many_callers
+@with_a_crowd
 def a_waiter_that_never_had_its_turn_is_refused_only_by_a_node(t):
     link = t.link()
     client = t.client(link.url, timeout=60)
@@ -110,6 +117,7 @@ def a_waiter_that_never_had_its_turn_is_refused_only_by_a_node(t):
 @case
 @needs_many_callers
 @needs_its_own_connections
+@with_a_crowd
 def waiters_leave_file_descriptors_to_renewals_and_to_their_program(t):
     limit = 160
     t.command = ["prlimit", f"--nofile={limit}", *t.command]
