@@ -79,7 +79,7 @@ def start_thread(name: str, work: Callable[[], None]) -> None:
     def start() -> None:
         try:
             threading.Thread(target=run, name=name, daemon=True).start()
-        except RuntimeError:
+        except (RuntimeError, MemoryError):
             started.release()
             run()
         else:

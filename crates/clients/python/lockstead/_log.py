@@ -17,6 +17,7 @@ from collections import deque
 from collections.abc import Callable
 
 from . import _green
+from ._interrupts import is_from_handler
 
 RELAY_POLL = 0.1
 UNSENT_MAX = 1000
@@ -90,9 +91,18 @@ def relayed(work: Callable[[], None]) -> Callable[[], None]:
 
 def _write(level: int, message: str, arguments: tuple[object, ...], error: BaseException | None = None) -> None:
     if not hasattr(_local, "is_relayed"):
-        _logger.log(level, message, *arguments, exc_info=error, stacklevel=3)
+        _emit(level, message, arguments, error)
     elif level >= _logger.getEffectiveLevel():  # `isEnabledFor` takes a lock.
-        _unsent.append((os.getpid(), functools.partial(_logger.log, level, message, *arguments, exc_info=error)))
+        _unsent.append((os.getpid(), functools.partial(_emit, level, message, arguments, error)))
+
+
+def _emit(level: int, message: str, arguments: tuple[object, ...], error: BaseException | None) -> None:
+    """A log handler or filter that raises must not stop a renewal, or the thread that waits for a loss."""
+    try:
+        _logger.log(level, message, *arguments, exc_info=error, stacklevel=4)
+    except Exception as raised:
+        if is_from_handler(raised):  # The exception of a signal handler is meant for the caller.
+            raise
 
 
 @atexit.register

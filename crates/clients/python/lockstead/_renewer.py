@@ -59,9 +59,32 @@ class Renewer:
         self._numbers = itertools.count()
         self._jobs: list[_Job] = []
         self._warned = -math.inf
+        # After an unexpected exception, a lock may be neither in the queue nor in a job.
+        self._needs_rebuild = False
 
     def step(self, ready: Container[int]) -> Wait | None:
-        """Does what can be done now, given the sockets that are ready. Returns None if nothing is left to do."""
+        """Does what can be done now, given the sockets that are ready. Returns None if nothing is left to do.
+
+        If it raises, it may be called again.
+        """
+        try:
+            if self._needs_rebuild:
+                self._rebuild_queue()
+            return self._step(ready)
+        except BaseException:
+            self._needs_rebuild = True
+            raise
+
+    def _rebuild_queue(self) -> None:
+        for job in self._jobs.copy():
+            if job.renews:
+                self._stop(job)
+        self._queue.clear()
+        for hold in self._holds:
+            self._schedule(hold, pause=_rest(hold))
+        self._needs_rebuild = False
+
+    def _step(self, ready: Container[int]) -> Wait | None:
         self._read_inbox()
         moment = now()
         for job in self._jobs.copy():
@@ -82,11 +105,11 @@ class Renewer:
         if not self._holds and not self._jobs:
             self._queue.clear()
             return None
-        return self._wait(has_room=room > 0)
+        return Wait(-math.inf) if self._needs_rebuild else self._wait(has_room=room > 0)
 
     def _read_inbox(self) -> None:
         while self.inbox:
-            item = self.inbox.popleft()
+            item = self.inbox[0]
             if not isinstance(item, Hold):
                 self._jobs.append(_Job(item))
             elif not item.is_active:
@@ -94,6 +117,7 @@ class Renewer:
             elif item not in self._holds:
                 self._holds.add(item)
                 self._schedule(item)
+            self.inbox.popleft()  # This comes last, so that an exception drops no item.
         # An ended hold stays in the queue until it is due, which may be in hours.
         if len(self._queue) > 2 * len(self._holds) + 100:
             self._queue = sorted(entry for entry in self._queue if entry[2] in self._holds)
@@ -153,6 +177,8 @@ class Renewer:
             self._stop(job)
         except Exception as error:  # noqa: BLE001 - the other locks must go on being renewed
             _log.failure("a call in the background has failed", error)
+            if job.renews and not job.hold:  # A batch may have failed before it put its locks back.
+                self._needs_rebuild = True
             self._stop(job)
 
     def _stop(self, job: _Job) -> None:

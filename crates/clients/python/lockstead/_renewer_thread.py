@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import _thread
+import time
 from contextlib import suppress
 
 from . import _green, _log
@@ -13,6 +14,9 @@ from ._interrupts import start_thread
 from ._renewer import Renewer
 from ._steps import Steps, ready
 
+# The pause after an unexpected exception, such as a `MemoryError`.
+FAILURE_PAUSE = 0.1
+
 
 class RenewerThread:
     """The background work of one client in one process."""
@@ -21,6 +25,7 @@ class RenewerThread:
         self._renewer = Renewer(cluster)
         # Held by the thread. Nobody ever waits for it.
         self._running = _green.original(_thread, "allocate_lock")()
+        self._sleep = _green.original(time, "sleep")
         self._bell: Bell | None = None
         self._mark: object = None
 
@@ -48,11 +53,25 @@ class RenewerThread:
         # The inbox is read again after each release: `add` starts no thread if it comes just before that.
         while self._renewer.inbox and self._running.acquire(blocking=False):
             try:
-                self._mark = _green.thread_mark()
-                self._work()
+                self._work_despite_failures()
             finally:
                 self._mark = None
                 self._running.release()
+
+    def _work_despite_failures(self) -> None:
+        """The `except` clause must not need memory. So the next round logs the failure, inside the `try`."""
+        failure: BaseException | None = None
+        is_logged = False
+        while True:
+            try:
+                self._mark = _green.thread_mark()
+                if failure is not None and not is_logged:
+                    is_logged = True  # Only once, because the log itself may be what fails.
+                    _log.failure("renewals were interrupted, and are tried again", failure)
+                return self._work()
+            except BaseException as error:  # noqa: BLE001 - all locks depend on this thread
+                failure = error
+                self._sleep(FAILURE_PAUSE)
 
     def _work(self) -> None:
         found: set[int] = set()

@@ -1,0 +1,63 @@
+"""Renewals outlast a lack of memory, and a log handler that raises."""
+
+import logging
+import threading
+
+import pytest
+from support import PATIENCE, eventually
+from test_renewals import lasting
+
+from lockstead import _batch, _log, _renewer, _renewer_thread
+
+
+def fail_once(monkeypatch, owner, attribute, when=lambda *_: True):
+    """Returns an event that is set when the function raises its `MemoryError`."""
+    real = getattr(owner, attribute)
+    failed = threading.Event()
+
+    def failing(*arguments):
+        if failed.is_set() or not when(*arguments):
+            return real(*arguments)
+        failed.set()
+        raise MemoryError
+
+    monkeypatch.setattr(owner, attribute, failing)
+    return failed
+
+
+def expect_renewal(*locks):
+    """Only a renewal gives a lock of `lasting` more than a minute."""
+    eventually(lambda: all(lock.valid_for > 60 for lock in locks))
+    for lock in locks:
+        lock.release()
+
+
+@pytest.mark.parametrize(("owner", "attribute"), [(_renewer, "_Job"), (_renewer_thread, "Bell")])
+def test_renewals_go_on_even_if_their_failure_cannot_be_logged(proxy, name, monkeypatch, owner, attribute):
+    fail_once(monkeypatch, owner, attribute)
+    failed = fail_once(monkeypatch, _log, "failure")
+    expect_renewal(lasting(proxy).lock(name, ttl=80))
+    assert failed.is_set()
+
+
+def test_the_locks_of_a_batch_that_could_not_be_built_are_renewed(proxy, name, monkeypatch):
+    failed = fail_once(monkeypatch, _batch, "Batch")
+    client = lasting(proxy)
+    with monkeypatch.context() as held_back:  # The thread finds both locks due when it starts.
+        held_back.setattr(_renewer_thread, "start_thread", lambda *_: None)
+        first = client.lock(f"{name}/1", ttl=80)
+    expect_renewal(first, client.lock(f"{name}/2", ttl=80))
+    assert failed.is_set()
+
+
+def test_a_lock_is_renewed_if_there_was_no_memory_for_a_named_thread(proxy, name, monkeypatch):
+    failed = fail_once(monkeypatch, threading.Thread, "start", lambda thread: thread.name == "lockstead-renewer")
+    expect_renewal(lasting(proxy).lock(name, ttl=80))
+    assert failed.is_set()
+
+
+def test_a_log_handler_that_raises_does_not_hide_a_loss(client, name, monkeypatch):
+    lock = client.lock(name, ttl=80)
+    monkeypatch.setattr(logging.getLogger("lockstead"), "handlers", [logging.Handler()])  # Its `emit` raises.
+    lock._hold.deadline = 0
+    assert lock.wait_until_lost(PATIENCE)
