@@ -4,6 +4,7 @@
 
 require_relative 'test_case'
 require_relative 'admission_test'
+require_relative 'background_failure_test'
 require_relative 'batch_test'
 require_relative 'chores_test'
 require_relative 'fork_test'

@@ -77,7 +77,7 @@ module Lockstead
 
     def write(logger, level, message)
       logger.public_send(level, message)
-    rescue StandardError
+    rescue Exception # rubocop:disable Lint/RescueException -- +flush+ would raise it in the middle of a call
       nil # A broken logger is no reason to fail a call.
     end
   end

@@ -17,6 +17,9 @@ module Lockstead
     EXTRA_TRIES_MAX = 4
     # The shortest time between two warnings about failing renewals, in seconds.
     WARNING_INTERVAL = 10
+    # The pause after an unexpected exception, such as a NoMemoryError, in seconds.
+    FAILURE_PAUSE = 0.1
+    NO_THREAD = 'no thread could be started to renew the lock: check the limits on threads and memory'
 
     # Why renewals fail at the moment, if they do. It also explains the loss of a lock that never got its turn.
     attr_reader :trouble
@@ -28,18 +31,25 @@ module Lockstead
       reset
     end
 
+    # Raises Unavailable if no thread can be started, unless the program is ending.
     def add(lease)
       @mutex.synchronize do
         reset if @pid != Process.pid
-        @queue.add(lease)
         @thread = Background.thread { run } unless @thread&.alive?
+        raise Unavailable, NO_THREAD unless @thread || Background.exiting?
+
+        @leases[lease] = true
+        @queue.add(lease)
         @bell.ring if @queue.next_due == lease.due
       end
     end
 
     # Forgets a lease that has ended.
     def remove(lease)
-      @mutex.synchronize { @bell.ring if !@queue.delete(lease) || @queue.empty? }
+      @mutex.synchronize do
+        @leases.delete(lease)
+        @bell.ring if !@queue.delete(lease) || @queue.empty?
+      end
     end
 
     private
@@ -47,6 +57,7 @@ module Lockstead
     # A forked child renews none of its parent's locks.
     def reset
       @pid = Process.pid
+      @leases = {}.compare_by_identity
       @queue = RenewalQueue.new
       @calls = {}
       @batches = []
@@ -56,10 +67,30 @@ module Lockstead
 
     # The workers belong to this thread and end with it. The next renewer thread may start before this one has ended.
     def run
-      workers = Workers.new
-      Background.interruptible { work(workers) }
+      workers = failure = nil
+      begin
+        workers ||= Workers.new
+        recover(failure) if failure
+        Background.interruptible { work(workers) }
+      rescue StandardError, NoMemoryError => e
+        # This clause must not need memory, so the next round deals with the failure.
+        failure = e
+        sleep(FAILURE_PAUSE)
+        retry unless Background.exiting?
+      end
     ensure
-      workers.close
+      workers&.close
+    end
+
+    # Queues all leases again. After an exception, one may be neither in the queue nor in a call or batch.
+    def recover(failure)
+      @calls.shift.last.close until @calls.empty?
+      @batches.shift.close until @batches.empty?
+      @mutex.synchronize do
+        @queue = RenewalQueue.new
+        @leases.each_key { |lease| @queue.add(lease) }
+      end
+      warn_of(failure.message)
     end
 
     def work(workers)
@@ -177,7 +208,11 @@ module Lockstead
     # Ends the lease's call. If the lease is still held, it waits for its next renewal, or the block queues it.
     def requeue(lease)
       @calls.delete(lease)&.close
-      @mutex.synchronize { (block_given? ? yield : @queue.add(lease)) if lease.held? }
+      @mutex.synchronize do
+        next @leases.delete(lease) unless lease.held?
+
+        block_given? ? yield : @queue.add(lease)
+      end
       lease.report_loss
     end
 
