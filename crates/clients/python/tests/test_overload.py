@@ -128,7 +128,8 @@ def test_a_busy_client_tries_without_a_wait_and_then_waits_without_a_place(proxy
     others = occupy(acquires, QUIET_MAX)
     with ThreadPoolExecutor() as threads, client.lock(name):
         taking = threads.submit(busy.acquire, name, wait=math.inf)
-        eventually(lambda: client.get(name)["waiters"])
+        # The node already shows a waiter after the first try, whose answer may still be on its way.
+        eventually(lambda: any(body["wait_ms"] for body in proxy.bodies("acquire")))
         assert len(acquires.line) == len(others)
     client.release(name, taking.result())
     first, *_, last = proxy.bodies("acquire")
