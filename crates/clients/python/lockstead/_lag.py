@@ -8,11 +8,12 @@ from __future__ import annotations
 import asyncio
 import os
 import sys
+import time
 from collections.abc import Callable
 
 from . import _green
 from ._interrupts import is_from_handler, start_thread
-from ._steps import now, ready
+from ._steps import now
 
 # How often the meter checks that the program runs. A check may be late by as much without counting.
 TICK = 0.01
@@ -45,6 +46,10 @@ class LagMeter:
         try:
             self._is_running = True
             self._ticker(self._check)
+        except RuntimeError as error:  # No thread starts at the limit on threads, or at the interpreter's end.
+            self._rest()
+            if is_from_handler(error):
+                raise
         except BaseException:
             self._rest()
             raise
@@ -75,11 +80,13 @@ def tick_in_hub(check: Callable[[], bool]) -> None:
 
 def tick_in_thread(check: Callable[[], bool]) -> None:
     def tick() -> None:
-        while check():
-            ready((), TICK)
+        sleep = _green.original(time, "sleep")
+        while True:
+            try:
+                if not check():
+                    return
+            except MemoryError:  # Without this thread, all later time would count as blocked.
+                pass
+            sleep(TICK)
 
-    try:
-        start_thread("lockstead-lag", tick)
-    except RuntimeError as error:  # No thread starts while the interpreter shuts down.
-        if is_from_handler(error):
-            raise
+    start_thread("lockstead-lag", tick)

@@ -33,7 +33,7 @@ class Declarer:
         self._mutex = threading.Lock()
         self._latest: dict[Hashable, _Declaration] = {}
         self._unsent: dict[Hashable, _Declaration] = {}
-        self._is_running = False
+        self._thread: threading.Thread | None = None
 
     def declare(self, job: Hashable, route: Route, request: Json) -> None:
         """Does nothing if this is the job's latest declaration already."""
@@ -42,9 +42,9 @@ class Declarer:
             if latest and latest.route is route and latest.request == request:
                 return
             self._latest[job] = self._unsent[job] = _Declaration(route, request)
-            if not self._is_running:
-                threading.Thread(target=self._run, name="lockstead-declarer", daemon=True).start()
-                self._is_running = True
+            if not (self._thread and self._thread.is_alive()):
+                self._thread = threading.Thread(target=self._run, name="lockstead-declarer", daemon=True)
+                self._thread.start()
 
     def forget(self, job: Hashable) -> None:
         """A job that is declared after its removal would become overdue."""
@@ -62,7 +62,7 @@ class Declarer:
         while True:
             with self._mutex:
                 if not self._unsent or self._stopping.is_set():
-                    self._is_running = False
+                    self._thread = None
                     return
                 job = next(iter(self._unsent))
                 declaration = self._unsent.pop(job)

@@ -19,7 +19,7 @@ module Lockstead
     # The sum so far. Any thread may ask, also in a trap handler.
     def blocked
       before, due, pid = @state
-      late = due && pid == Process.pid ? Lockstead.now - due : 0
+      late = due && pid == Process.pid && @thread&.alive? ? Lockstead.now - due : 0
       late > TICK ? before + late : before
     end
 
