@@ -58,7 +58,7 @@ class Address {
       timeout: IDLE_MAX,
       maxFreeSockets: IDLE_CONNECTIONS_MAX,
     };
-    this.agent = this.newAgent(pooling);
+    this.agent = spareLastDescriptors(this.newAgent(pooling));
     // The waiters of a busy client have connections of their own, so that they
     // take none away from renewals.
     this.crowdAgent = spareLastDescriptors(this.newAgent(pooling));

@@ -26,6 +26,7 @@ const {
   setTimeout,
 } = require("./builtins.js");
 const { afterReading, afterTurns, now } = require("./clock.js");
+const { SPARED_BY_ACQUIRES, SPARED_BY_WAITERS } = require("./descriptors.js");
 const { refusal, UnavailableError } = require("./errors.js");
 const { Exchange } = require("./exchange.js");
 const { harmless } = require("./log.js");
@@ -341,7 +342,8 @@ class Call {
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
     const body = isGreeting ? undefined : this.#body(wait, continued);
     const headers = this.#cluster.headers(this.#key);
-    const isInCrowd = wait > 0 && !isBorrowing && this.#options.ticket?.isBusy;
+    const sparedIfBusy =
+      wait > 0 && !isBorrowing ? SPARED_BY_WAITERS : SPARED_BY_ACQUIRES;
     // The time to connect must not cost a waiter its place.
     const content = body && (() => this.#withQueuedTime(body));
     this.#cluster.addresses.refreshNames();
@@ -352,7 +354,7 @@ class Call {
         headers,
         content,
         background,
-        isInCrowd,
+        spares: this.#options.ticket?.isBusy ? sparedIfBusy : 0,
       }),
       isGreeting,
       key: this.#key,

@@ -1,46 +1,59 @@
-// The last file descriptors of the process, which a crowd of waiters leaves to
-// renewals, releases and the program.
+// The last file descriptors of the process, which the acquires of a busy client
+// leave to renewals, releases and the program.
 
 "use strict";
 
-const { fs } = require("./builtins.js");
+const { fs, setImmediate } = require("./builtins.js");
 
-const SPARED = 32;
+const SPARED_BY_WAITERS = 32;
+// Other acquires pile up at a node that hangs.
+const SPARED_BY_ACQUIRES = 8;
 
 /**
- * Makes an agent refuse new connections while only those descriptors are left.
+ * Makes an agent refuse a new connection while only as many descriptors are
+ * left as the request's option `spares` says.
  *
  * @param {import("node:http").Agent} agent
  */
 function spareLastDescriptors(agent) {
   /** @type {any} Older types of Node.js lack this method. */
   const sockets = agent;
-  const connect = sockets.createConnection.bind(agent);
-  /** @type {(options: object, done: (error: Error) => void) => unknown} */
+  /** @type {(options: { spares?: number }, done: (error: Error) => void) => unknown} */
   sockets.createConnection = (options, done) => {
-    if (areFewLeft()) return done(shortage());
-    const socket = connect(options, done);
-    // It gets its descriptor only after the look-up, which many may share.
-    return socket.prependOnceListener("connect", () => {
-      if (areFewLeft()) socket.destroy(shortage());
-    });
+    const { spares } = options;
+    if (spares && areFewLeft(spares)) return done(shortage());
+    // An HTTP mock may replace the prototype's method at any time.
+    const { createConnection } = Object.getPrototypeOf(agent);
+    const socket = createConnection.call(agent, options, done);
+    if (!spares) return socket;
+    // It gets its descriptor later, together with many others. And its host may
+    // never take the connection.
+    const check = () => areFewLeft(spares) && socket.destroy(shortage());
+    const checkSoon = () => setImmediate(() => socket.connecting && check());
+    checkSoon();
+    socket.once("lookup", checkSoon);
+    return socket.prependOnceListener("connect", check);
   };
   return agent;
 }
 
 function shortage() {
-  const message = "too many open files for another waiter: raise `ulimit -n`";
+  const message = "too many open files for another acquire: raise `ulimit -n`";
   return Object.assign(new Error(message), { code: "EMFILE" });
 }
 
-/** A new descriptor has the lowest free number. Only Linux tells the limit. */
-function areFewLeft() {
+/**
+ * A new descriptor has the lowest free number. Only Linux tells the limit.
+ *
+ * @param {number} few
+ */
+function areFewLeft(few) {
   let file;
   try {
     file = fs.openSync("/proc/self/limits", "r");
     const limits = fs.readFileSync(file, "latin1");
     const limit = Number(/^Max open files +(\d+)/m.exec(limits)?.[1]);
-    return file >= limit - Math.min(SPARED, limit / 4);
+    return file >= limit - Math.min(few, limit / 4);
   } catch (error) {
     return /** @type {NodeJS.ErrnoException} */ (error).code === "EMFILE";
   } finally {
@@ -48,4 +61,6 @@ function areFewLeft() {
   }
 }
 
+exports.SPARED_BY_ACQUIRES = SPARED_BY_ACQUIRES;
+exports.SPARED_BY_WAITERS = SPARED_BY_WAITERS;
 exports.spareLastDescriptors = spareLastDescriptors;

@@ -4,6 +4,7 @@
 
 const { http, https, net, tls } = require("./builtins.js");
 const { now } = require("./clock.js");
+const { SPARED_BY_WAITERS } = require("./descriptors.js");
 
 const BODY_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -39,16 +40,17 @@ class Exchange {
    * @param {Record<string, string>} [options.headers]
    * @param {() => object} [options.content] makes it a POST. It is called once
    *   there is a connection
-   * @param {boolean} [options.isInCrowd] it waits for a lock beside many others
+   * @param {number} [options.spares] how many file descriptors it leaves to others
    * @param {boolean} [options.background] don't keep the program running
    */
-  constructor(address, path, { headers, content, background, isInCrowd }) {
+  constructor(address, path, { headers, content, background, spares }) {
     const { isSecure, hostname, port, prefix } = address;
     const request = (isSecure ? https : http).request({
       hostname,
       port,
       path: prefix + path,
-      agent: isInCrowd ? address.crowdAgent : address.agent,
+      agent: spares === SPARED_BY_WAITERS ? address.crowdAgent : address.agent,
+      ...(spares && { spares }),
       method: content ? "POST" : "GET",
       headers: {
         "content-type": "application/json",

@@ -19,6 +19,7 @@ from . import _answers, _log
 from ._address import Address
 from ._answers import ACQUIRE, LIVEZ, RENEW, UNMISTAKABLE, Answer
 from ._cluster import Cluster
+from ._connections import SPARED_BY_ACQUIRES, SPARED_BY_WAITERS
 from ._exchange import Exchange, Fault, Trouble
 from ._forks import stop_in_child
 from ._http import Response, encode
@@ -399,14 +400,17 @@ class Ask:
         last = self._troubles.get(address)
         is_suspect = last is not None and (last is SILENT or last.fault is Fault.STALE)
         is_suspect = is_suspect or any(one.address == address for one in self._tries)
-        is_in_crowd = self._is_in_crowd and not self._is_borrowing and bool(body and body.get("wait_ms"))
+        spares = 0
+        if self._is_in_crowd:
+            waits = body and body.get("wait_ms") and not self._is_borrowing
+            spares = SPARED_BY_WAITERS if waits else SPARED_BY_ACQUIRES
 
         def request() -> bytes:
             if body and self._path == ACQUIRE:  # The time to connect must not cost a waiter its place.
                 body["queued_ms"] = ms(now() - self._budget.started)
             return encode(address, self._path, body, cluster.id, key)
 
-        exchange = Exchange(cluster.pool, address, request, may_reuse=not is_suspect, is_in_crowd=is_in_crowd)
+        exchange = Exchange(cluster.pool, address, request, may_reuse=not is_suspect, spares=spares)
         # Further copies come ever more slowly, but silent nodes don't delay the first try at another.
         delay = min(self._slow * 2 ** len(self._tries), ANSWER_MAX)
         is_last = self._last_start.keys() | {address} >= set(cluster.unranked())

@@ -26,8 +26,10 @@ Progress = Generator[Optional[Interest], None, T]
 IDLE_MAX = 30.0
 IDLE_PER_ADDRESS_MAX = 64
 READ_BYTES_MAX = 1 << 16
-# How many of a process's last file descriptors are spared, and up to how many idle connections one of these is kept.
-SPARED_DESCRIPTORS = 32
+# How many of a process's last file descriptors the waiters of a busy client spare, and how many its other acquires.
+SPARED_BY_WAITERS = 32
+SPARED_BY_ACQUIRES = 8
+# Up to how many idle connections one of these is kept.
 SPARED_IDLE_MAX = 4
 
 
@@ -46,11 +48,10 @@ class Connection:
         self._tls: _Tls | None = None
         _open.add(self)
 
-    @property
-    def has_spared_descriptor(self) -> bool:
+    def is_among_last(self, descriptors: int) -> bool:
         """A new descriptor always has the lowest number that is free. Windows has no such limit."""
         limit = os.sysconf("SC_OPEN_MAX") if hasattr(os, "sysconf") else -1
-        return limit > 0 and self.socket.fileno() >= limit - min(SPARED_DESCRIPTORS, limit // 4)
+        return limit > 0 and self.socket.fileno() >= limit - min(descriptors, limit // 4)
 
     def connect(self, target: Any) -> Progress[None]:
         self.socket.setblocking(False)
@@ -165,8 +166,8 @@ class _Tls:
 class Pool:
     """The idle connections of one client in one process.
 
-    A request that waits for a lock beside many others `is_in_crowd`. It leaves the last file descriptors of the process
-    to renewals, releases and the program, and it leaves one idle connection, in case the program needs them all.
+    A request that `spares` the last file descriptors of the process leaves them to renewals, releases and the program.
+    A waiter also leaves one idle connection, in case the program needs them all.
     """
 
     def __init__(self, tls: ssl.SSLContext | None, names: HostNames) -> None:
@@ -180,13 +181,13 @@ class Pool:
         self._unproven: dict[Address, Any] = {}
         weakref.finalize(self, _close_idle, self._idle, 0.0)
 
-    def take(self, address: Address, *, is_in_crowd: bool) -> Connection | None:
+    def take(self, address: Address, *, spares: int) -> Connection | None:
         """An idle connection that still looks open."""
         _close_idle(self._idle, IDLE_MAX)
         while True:
             try:
                 idle = self._idle[address]
-                if is_in_crowd and (len(idle) == 1 or idle[-1].has_spared_descriptor):
+                if spares == SPARED_BY_WAITERS and (len(idle) == 1 or idle[-1].is_among_last(spares)):
                     return None
                 connection = idle.pop()
             except LookupError:
@@ -199,7 +200,8 @@ class Pool:
 
     def put(self, address: Address, connection: Connection) -> None:
         idle = self._idle.setdefault(address, deque())
-        if len(idle) >= IDLE_PER_ADDRESS_MAX or (len(idle) >= SPARED_IDLE_MAX and connection.has_spared_descriptor):
+        is_needed_elsewhere = len(idle) >= SPARED_IDLE_MAX and connection.is_among_last(SPARED_BY_WAITERS)
+        if len(idle) >= IDLE_PER_ADDRESS_MAX or is_needed_elsewhere:
             connection.close()
         else:
             connection.is_idle = True
@@ -212,7 +214,7 @@ class Pool:
     def close_older(self, address: Address, age: float) -> None:
         _close_idle({address: self._idle.get(address, deque())}, age)
 
-    def open(self, address: Address, *, is_in_crowd: bool = False) -> Progress[Connection]:
+    def open(self, address: Address, *, spares: int = 0) -> Progress[Connection]:
         """A new connection. If a name has several IP addresses, one that was silent last time is tried last."""
         targets = yield from self.names.resolve(address)
         found = [target for _, target in targets]
@@ -226,8 +228,8 @@ class Pool:
             try:
                 connection = Connection(family)
                 stop_in_child(self._pid)
-                if is_in_crowd and connection.has_spared_descriptor:
-                    raise OSError(errno.EMFILE, "too many open files for another waiter: raise `ulimit -n`")
+                if spares and connection.is_among_last(spares):
+                    raise OSError(errno.EMFILE, "too many open files for another acquire: raise `ulimit -n`")
                 yield from connection.connect(target)
                 is_connected = True
                 self._unproven.pop(address, None)

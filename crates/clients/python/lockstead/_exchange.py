@@ -42,11 +42,11 @@ class Trouble(NamedTuple):
 class Exchange:
     """A request under way. Call `advance` until there is an `outcome`. `close` withdraws the request.
 
-    `request` is called once there is a connection. See `Pool` for `is_in_crowd`.
+    `request` is called once there is a connection. See `Pool` for `spares`.
     """
 
     def __init__(
-        self, pool: Pool, address: Address, request: Callable[[], bytes], *, may_reuse: bool, is_in_crowd: bool = False
+        self, pool: Pool, address: Address, request: Callable[[], bytes], *, may_reuse: bool, spares: int = 0
     ) -> None:
         self.address = address
         self.started = now()
@@ -55,7 +55,7 @@ class Exchange:
         self.is_sent = False
         self.outcome: Response | Trouble | None = None
         self.interest: Interest | None = None
-        self._is_in_crowd = is_in_crowd
+        self._spares = spares
         self._is_reused = False
         self._reader = Reader()
         self._progress = self._run(pool, request, may_reuse)
@@ -87,9 +87,9 @@ class Exchange:
 
     def _run(self, pool: Pool, request: Callable[[], bytes], may_reuse: bool) -> Progress[Response]:
         pool.names.refresh()
-        connection = pool.take(self.address, is_in_crowd=self._is_in_crowd) if may_reuse else None
+        connection = pool.take(self.address, spares=self._spares) if may_reuse else None
         self._is_reused = connection is not None
-        connection = connection or (yield from pool.open(self.address, is_in_crowd=self._is_in_crowd))
+        connection = connection or (yield from pool.open(self.address, spares=self._spares))
         try:
             data = request()
             self.is_sent = True

@@ -4,17 +4,19 @@ module Lockstead
   # The idle connections to one node. Only background threads may use it.
   class Pool # :nodoc:
     SIZE_MAX = 16
-    # How many file descriptors a crowd of waiters leaves to renewals, releases and the program.
-    SPARED_DESCRIPTORS = 32
+    # How many file descriptors the waiters of a busy client leave to renewals, releases and the program.
+    SPARED_BY_WAITERS = 32
+    # The same for its other acquires, which pile up at a node that hangs.
+    SPARED_BY_ACQUIRES = 8
 
-    # Raises if only those are left. A new descriptor always has the lowest number that is free.
-    def self.spare_last_descriptors
+    # Raises if only so many are left. A new descriptor always has the lowest number that is free.
+    def self.spare_last_descriptors(count)
       return unless Process.respond_to?(:getrlimit)
 
       limit, = Process.getrlimit(:NOFILE)
-      return if Socket.open(:UNIX, :STREAM, &:fileno) < limit - [SPARED_DESCRIPTORS, limit / 4].min
+      return if Socket.open(:UNIX, :STREAM, &:fileno) < limit - [count, limit / 4].min
 
-      raise Errno::EMFILE, 'no room for another waiter: raise `ulimit -n`'
+      raise Errno::EMFILE, 'no room for another acquire: raise `ulimit -n`'
     end
 
     def initialize

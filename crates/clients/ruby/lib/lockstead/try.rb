@@ -59,7 +59,7 @@ module Lockstead
       @connection = (pool.take unless @fresh) || Connection.new(node, @cluster.credentials.cert_store)
       @reused = !@connection.idle_since.nil?
       outcome = yield
-    rescue StandardError => e
+    rescue StandardError, NoMemoryError => e
       outcome = e.is_a?(Trouble) ? e : Trouble.new(e.message)
     ensure
       outcome && @whole ? pool.put(@connection) : @connection&.close
@@ -85,10 +85,12 @@ module Lockstead
 
     # A socket gets its descriptor only after the look-up, which many may share. So this checks again afterwards.
     def connect(limit)
-      spares = @in_crowd && !@reused
-      Pool.spare_last_descriptors if spares
+      return @connection.open(limit) if @reused || !@request&.plan&.busy?
+
+      spared = @in_crowd ? Pool::SPARED_BY_WAITERS : Pool::SPARED_BY_ACQUIRES
+      Pool.spare_last_descriptors(spared)
       @connection.open(limit)
-      Pool.spare_last_descriptors if spares
+      Pool.spare_last_descriptors(spared)
     end
 
     # An address that the cluster named gets no key with this: it may lead to anybody.

@@ -29,6 +29,8 @@ module Lockstead
     # Whether such a try tells the node that another one will follow.
     def continued?(time) = @polls && @queued.end - time > longest
 
+    def busy? = @busy
+
     # Whether a try that waits uses Node#crowd_pool.
     def in_crowd? = @busy && !borrowing
 
