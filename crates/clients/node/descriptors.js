@@ -28,7 +28,9 @@ function spareLastDescriptors(agent) {
     if (!spares) return socket;
     // It gets its descriptor later, together with many others. And its host may
     // never take the connection.
-    const check = () => areFewLeft(spares) && socket.destroy(shortage());
+    const check = () => {
+      if (areFewLeft(spares, socket._handle?.fd)) socket.destroy(shortage());
+    };
     const checkSoon = () => setImmediate(() => socket.connecting && check());
     checkSoon();
     socket.once("lookup", checkSoon);
@@ -46,14 +48,15 @@ function shortage() {
  * A new descriptor has the lowest free number. Only Linux tells the limit.
  *
  * @param {number} few
+ * @param {number} [taken] the descriptor to judge. Default: the next one
  */
-function areFewLeft(few) {
+function areFewLeft(few, taken = -1) {
   let file;
   try {
     file = fs.openSync("/proc/self/limits", "r");
     const limits = fs.readFileSync(file, "latin1");
     const limit = Number(/^Max open files +(\d+)/m.exec(limits)?.[1]);
-    return file >= limit - Math.min(few, limit / 4);
+    return (taken < 0 ? file : taken) >= limit - Math.min(few, limit / 4);
   } catch (error) {
     return /** @type {NodeJS.ErrnoException} */ (error).code === "EMFILE";
   } finally {

@@ -35,6 +35,8 @@ module Lockstead
     class Session < Net::HTTP
       attr_writer :resolver
 
+      def descriptor = @socket&.io&.to_io&.fileno
+
       def allow(bytes)
         @allowed = bytes
         @budget&.bytes_left = bytes
@@ -109,6 +111,8 @@ module Lockstead
       @http.open_timeout = @http.read_timeout = @http.write_timeout = limit
       @http.start unless @http.started?
     end
+
+    def descriptor = @http.descriptor
 
     # Posts +body+; without one it is a GET. Yields as soon as the head of the response has come.
     def exchange(path, body, headers)

@@ -9,12 +9,13 @@ module Lockstead
     # The same for its other acquires, which pile up at a node that hangs.
     SPARED_BY_ACQUIRES = 8
 
-    # Raises if only so many are left. A new descriptor always has the lowest number that is free.
-    def self.spare_last_descriptors(count)
+    # Raises if the +taken+ descriptor, or else the next one, is among the last +count+.
+    # A new descriptor always has the lowest number that is free.
+    def self.spare_last_descriptors(count, taken = nil)
       return unless Process.respond_to?(:getrlimit)
 
       limit, = Process.getrlimit(:NOFILE)
-      return if Socket.open(:UNIX, :STREAM, &:fileno) < limit - [count, limit / 4].min
+      return if (taken || Socket.open(:UNIX, :STREAM, &:fileno)) < limit - [count, limit / 4].min
 
       raise Errno::EMFILE, 'no room for another acquire: raise `ulimit -n`'
     end

@@ -90,7 +90,7 @@ module Lockstead
       spared = @in_crowd ? Pool::SPARED_BY_WAITERS : Pool::SPARED_BY_ACQUIRES
       Pool.spare_last_descriptors(spared)
       @connection.open(limit)
-      Pool.spare_last_descriptors(spared)
+      Pool.spare_last_descriptors(spared, @connection.descriptor)
     end
 
     # An address that the cluster named gets no key with this: it may lead to anybody.
