@@ -16,6 +16,8 @@ const (
 	hopelessStay = 10 * time.Millisecond
 	// farFrom is the time of an answer from which the link, or the disk, counts as slow.
 	farFrom = 10 * time.Millisecond
+	// loadedFrom is the multiple of the quickest time from which an answer shows load, and not distance.
+	loadedFrom = 3
 )
 
 // admission keeps a client's acquires within its limit. The others queue here, in order, where they cost the cluster nothing.
@@ -32,7 +34,7 @@ type admission struct {
 	queue   list.List // of chan struct{}, which is closed when its caller gets a place
 	trouble string    // the latest of an acquire since the last answer
 
-	isFar atomic.Bool // Even the quickest answer has taken farFrom.
+	isFar atomic.Bool // Even the quickest answer has taken farFrom, and the last one showed no load.
 }
 
 // ticket is an acquire that was admitted. One goroutine owns it.
@@ -157,7 +159,7 @@ func (t *ticket) noteAnswer(answered answer) {
 		}
 		at := now()
 		a.limit.noteAnswer(t.began, at, a.queue.Len() > 0)
-		a.isFar.Store(a.limit.quickest >= farFrom)
+		a.isFar.Store(a.limit.quickest >= farFrom && at-t.began < loadedFrom*a.limit.quickest)
 		a.pace.noteAnswer(at, a.limit.size)
 		a.ownPace.noteAnswer(at-a.lag.blocked(), a.limit.size)
 		a.trouble = ""

@@ -134,3 +134,23 @@ func TestQueuedCallerLeavesBeforeItsDeadlineAndLearnsOfTheTrouble(t *testing.T) 
 		t.Error(err)
 	}
 }
+
+func TestALongLinkGetsMoreRequestsOnlyWithoutLoad(t *testing.T) {
+	for _, example := range []struct {
+		quickest, last time.Duration
+		underWay, want int
+	}{
+		{time.Millisecond, time.Millisecond, 16, requestsMax},
+		{time.Minute, time.Minute, 16, farRequestsMax},
+		{time.Minute, time.Minute, farTriesMax + 1, requestsMax},
+		{time.Minute, 4 * time.Minute, 16, requestsMax},
+	} {
+		c := new(Client)
+		c.admission.limit.quickest = example.quickest
+		answered := ticket{admission: &c.admission, hasPlace: true, began: now() - example.last}
+		answered.noteAnswer(nil)
+		if got := c.requestsAllowed(&lane{underWay: example.underWay}, true); got != example.want {
+			t.Errorf("%v: %d requests", example, got)
+		}
+	}
+}

@@ -9,10 +9,13 @@ const (
 	// limitStep is what one quick answer adds to the limit, which so grows by a quarter in each round trip.
 	limitStep = 0.25
 	// slowFrom is how long an answer may always take. That leaves room for a route that gets longer, and is well below the
-	// second after which a request is sent again. On very long links, it may take 1.5 times as long as the quickest one.
+	// second after which a request is sent again.
 	slowFrom = 400 * time.Millisecond
-	// commitsPerAnswer is how many commits an answer may take in addition. On a slow disk an acquire waits for a free
-	// request, for the commit before its own, and for that, however few are under way.
+	// An answer may also exceed the quickest one by delayMin or by half, plus some commits. These don't add to
+	// slowFrom: nodes that lack CPU commit slowly too, and would get far too much work.
+	delayMin = 100 * time.Millisecond
+	// commitsPerAnswer is how many commits those are. On a slow disk an acquire waits for a free request, for the commit
+	// before its own, and for that, however few are under way.
 	commitsPerAnswer = 3
 	// commitMax is the longest commit that is allowed for. A repeated grant looks like a longer one.
 	commitMax = 400 * time.Millisecond
@@ -58,5 +61,5 @@ func (l *limit) halveIfSlow(began, at time.Duration) {
 }
 
 func (l *limit) isSlow(took time.Duration) bool {
-	return took > max(slowFrom, l.quickest*3/2)+commitsPerAnswer*l.commit
+	return took > max(slowFrom, l.quickest+max(delayMin, l.quickest/2)+commitsPerAnswer*l.commit)
 }

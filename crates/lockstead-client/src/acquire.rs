@@ -273,7 +273,7 @@ impl<'a> Pending<'a> {
                 AcquireOutcome::LimitExceeded { .. } => return Ok(reply),
             };
             self.asking.ticket.note_answer();
-            self.client.shared.lanes.note_quickest(self.client.shared.admission.quickest());
+            self.client.shared.lanes.note_distance(self.client.shared.admission.distance());
             (self.keeps_place, may_wait) = (is_held && poll.is_continued, true);
             if !(is_held && poll.has_more && self.tries.have_time()) {
                 return Ok(reply);

@@ -82,9 +82,9 @@ impl Admission {
         Ticket { admission: Arc::clone(self), number: state.next_number, is_busy: state.open > QUIET_ACQUIRES_MAX }
     }
 
-    /// The time that the quickest acquire has taken.
-    pub(crate) fn quickest(&self) -> Duration {
-        self.state().limit.quickest()
+    /// See [`Limit::distance`].
+    pub(crate) fn distance(&self) -> Duration {
+        self.state().limit.distance()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -122,8 +122,8 @@ impl Lanes {
         UnderWay { count, has_others: count.fetch_add(1, Ordering::Relaxed) > 0 }
     }
 
-    /// Takes in the time that the quickest acquire has taken.
-    pub(crate) fn note_quickest(&self, time: Duration) {
+    /// Takes in the time that the quickest acquire has taken, or zero under load.
+    pub(crate) fn note_distance(&self, time: Duration) {
         self.is_far.store(time >= FAR_FROM, Ordering::Relaxed);
     }
 

@@ -13,9 +13,14 @@ const SIZE_MAX: usize = 2_048;
 /// A quick answer adds one step, so the limit grows by a quarter in each round trip.
 const STEPS_PER_PLACE: usize = 4;
 /// An answer may always take this long. That leaves room for a route that gets longer, and is well below the second
-/// after which a request is sent again. On very long links, it may take 1.5 times as long as the quickest one.
+/// after which a request is sent again.
 const SLOW_FROM: Duration = Duration::from_millis(500);
-/// An answer may take this many commits more. On a slow disk an acquire waits for a free request, for the commit before
+/// An answer may also exceed the quickest one by this or by half, plus some commits. These don't add to
+/// [`SLOW_FROM`]: nodes that lack CPU commit slowly too, and would get far too much work.
+const DELAY_MIN: Duration = Duration::from_millis(100);
+/// From this multiple of the quickest time, an answer shows load and not distance.
+const LOADED_FROM: u32 = 3;
+/// The commits that an answer may take. On a slow disk an acquire waits for a free request, for the commit before
 /// its own, and for that, however few are under way.
 const COMMITS_PER_ANSWER: u32 = 3;
 /// The longest commit that counts. A repeated grant looks like a longer one.
@@ -26,6 +31,8 @@ const COMMIT_MAX: Duration = Duration::from_millis(400);
 pub(crate) struct Limit {
     steps: usize,
     quickest: Option<Duration>,
+    /// The time that the last answer took.
+    last: Duration,
     /// The time that the commit of the last grant took.
     commit: Duration,
     halved_at: Option<Instant>,
@@ -33,7 +40,13 @@ pub(crate) struct Limit {
 
 impl Default for Limit {
     fn default() -> Self {
-        Self { steps: SIZE_FIRST * STEPS_PER_PLACE, quickest: None, commit: Duration::ZERO, halved_at: None }
+        Self {
+            steps: SIZE_FIRST * STEPS_PER_PLACE,
+            quickest: None,
+            last: Duration::ZERO,
+            commit: Duration::ZERO,
+            halved_at: None,
+        }
     }
 }
 
@@ -51,6 +64,7 @@ impl Limit {
     /// only while callers are `queued`, because only then do the answers show that the cluster can take so much.
     pub(crate) fn note_answer(&mut self, began: Instant, now: Instant, blocked: Duration, queued: usize) {
         let took = now - began;
+        self.last = took;
         self.quickest = Some(self.quickest.map_or(took, |quickest| quickest.min(took)));
         if self.is_slow(took) {
             self.halve_if_slow(began, now, blocked);
@@ -68,13 +82,14 @@ impl Limit {
         }
     }
 
-    /// The time that the quickest answer took; zero before the first.
-    pub(crate) fn quickest(&self) -> Duration {
-        self.quickest.unwrap_or_default()
+    /// The time that the quickest answer took; zero before the first, and while answers show load.
+    pub(crate) fn distance(&self) -> Duration {
+        self.quickest.filter(|quickest| self.last < LOADED_FROM * *quickest).unwrap_or_default()
     }
 
     fn is_slow(&self, took: Duration) -> bool {
-        took > SLOW_FROM.max(self.quickest() * 3 / 2) + COMMITS_PER_ANSWER * self.commit
+        let quickest = self.quickest.unwrap_or_default();
+        took > SLOW_FROM.max(quickest + DELAY_MIN.max(quickest / 2) + COMMITS_PER_ANSWER * self.commit)
     }
 }
 
@@ -143,6 +158,16 @@ mod tests {
         limit.note_grant(30_000, 20_000);
         limit.note_answer(start + 2_000 * MS, start + 4_000 * MS, Duration::ZERO, 1);
         assert_eq!(limit.size(), SIZE_FIRST / 2);
+    }
+
+    #[test]
+    fn a_cluster_under_load_does_not_count_as_far() {
+        let mut limit = Limit::default();
+        let start = Instant::now();
+        for (took, distance) in [(30, 30), (60, 30), (200, 0), (31, 30)] {
+            limit.note_answer(start, start + took * MS, Duration::ZERO, 0);
+            assert_eq!(limit.distance(), distance * MS);
+        }
     }
 
     #[test]
