@@ -27,11 +27,16 @@
       <artifactId>jspecify</artifactId>
       <version>1.0.1</version>
     </dependency>
-    <!-- Copied into the jar under another package name, and left out of the installed pom. -->
+    <!-- These two are copied into the jar under other package names, and left out of the installed pom. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-core</artifactId>
       <version>2.23.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.httpcomponents.core5</groupId>
+      <artifactId>httpcore5</artifactId>
+      <version>5.4.4</version>
     </dependency>
     <dependency>
       <groupId>org.springframework.integration</groupId>
@@ -109,6 +114,7 @@
               <artifactSet>
                 <includes>
                   <include>com.fasterxml.jackson.core:jackson-core</include>
+                  <include>org.apache.httpcomponents.core5:httpcore5</include>
                 </includes>
               </artifactSet>
               <relocations>
@@ -116,9 +122,22 @@
                   <pattern>com.fasterxml.jackson.core</pattern>
                   <shadedPattern>lockstead.internal.jackson</shadedPattern>
                 </relocation>
+                <relocation>
+                  <pattern>org.apache.hc.core5.util.ReflectionUtils</pattern>
+                  <shadedPattern>lockstead.internal.WithoutJdkNet</shadedPattern>
+                </relocation>
+                <relocation>
+                  <pattern>org.apache.hc.core5</pattern>
+                  <shadedPattern>lockstead.internal.httpcore</shadedPattern>
+                </relocation>
               </relocations>
+              <transformers>
+                <transformer implementation="org.apache.maven.plugins.shade.resource.AppendingTransformer">
+                  <resource>META-INF/NOTICE</resource>
+                </transformer>
+              </transformers>
               <filters>
-                <!-- Jackson's NOTICE and the licences of its parts stay. Its own licence is the same as ours. -->
+                <!-- Their NOTICEs and the licences of their parts stay. Their own licence is the same as ours. -->
                 <filter>
                   <artifact>com.fasterxml.jackson.core:jackson-core</artifact>
                   <excludes>
@@ -126,6 +145,15 @@
                     <exclude>META-INF/MANIFEST.MF</exclude>
                     <exclude>META-INF/services/**</exclude>
                     <exclude>META-INF/versions/**</exclude>
+                  </excludes>
+                </filter>
+                <filter>
+                  <artifact>org.apache.httpcomponents.core5:httpcore5</artifact>
+                  <excludes>
+                    <exclude>META-INF/DEPENDENCIES</exclude>
+                    <exclude>META-INF/LICENSE</exclude>
+                    <exclude>META-INF/MANIFEST.MF</exclude>
+                    <exclude>org/apache/hc/core5/util/ReflectionUtils.class</exclude>
                   </excludes>
                 </filter>
               </filters>
@@ -149,6 +177,7 @@
         <version>3.12.0</version>
         <configuration>
           <doclint>all,-missing</doclint>
+          <excludePackageNames>lockstead.internal</excludePackageNames>
           <notimestamp>true</notimestamp>
           <quiet>true</quiet>
         </configuration>

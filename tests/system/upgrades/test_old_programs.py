@@ -46,7 +46,7 @@ def jars(clients: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     project = shutil.copytree(clients / "java", folder / "project", ignore=shutil.ignore_patterns("target"))
     skips = "-Dmaven.test.skip", "-Dmaven.javadoc.skip", "-Dmaven.source.skip"
     goals = "package", "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
-    libraries = "-DincludeScope=compile", "-DexcludeArtifactIds=jackson-core", f"-DoutputDirectory={folder}"
+    libraries = "-DincludeScope=compile", "-DexcludeArtifactIds=jackson-core,httpcore5", f"-DoutputDirectory={folder}"
     run("mvn", "--batch-mode", "--quiet", *skips, *goals, *libraries, cwd=project)
     shutil.copy(next(project.glob("target/lockstead-*.jar")), folder)
     return folder

@@ -9,6 +9,7 @@ import java.time.Instant;
 import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.Map;
+import java.util.function.LongSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -22,6 +23,10 @@ import org.jspecify.annotations.Nullable;
  */
 final class Acquisition {
   private static final long POLL_MS_MAX = 5_000;
+
+  /** The wait of a request that borrows a connection. */
+  private static final long BRIEF_POLL_MS = 5;
+
   private static final long LATE_MS_MAX = 300_000;
   private static final int LABEL_BYTES_MAX = 256;
   private static final SecureRandom RANDOM = new SecureRandom();
@@ -33,6 +38,8 @@ final class Acquisition {
   private final long begunMs = Clock.nowMs();
   private final long waitUntilMs;
   private final long deadlineMs;
+  private boolean isQuiet;
+  private boolean isBorrowing;
   private boolean isContinued;
   private boolean hasCheckedSelfWait;
 
@@ -53,7 +60,7 @@ final class Acquisition {
       fields.put("unless_done", true);
     }
     if (options.has("schedule")) {
-      fields.putAll(options.has("zone") ? Map.of() : Host.zone());
+      fields.putAll(Zones.defaultFor(claim.name(), options));
       fields.putIfAbsent("at", Instant.now().toString());
     }
     if (!owner.isHeld()) {
@@ -81,10 +88,10 @@ final class Acquisition {
   }
 
   private Reply runInTurn() throws InterruptedException {
-    boolean isQuiet = engine.admission.begin();
+    isQuiet = engine.admission.begin();
     try {
       while (true) {
-        Reply granted = runWithNewId(isQuiet);
+        Reply granted = runWithNewId();
         if (granted != null) {
           String token = granted.body().string("token");
           if (!isReleased(token)) {
@@ -125,7 +132,7 @@ final class Acquisition {
   }
 
   /** Returns null if the grant came too late. */
-  private @Nullable Reply runWithNewId(boolean isQuiet) throws InterruptedException {
+  private @Nullable Reply runWithNewId() throws InterruptedException {
     byte[] random = new byte[16];
     RANDOM.nextBytes(random);
     String requestId = HexFormat.of().formatHex(random);
@@ -134,7 +141,7 @@ final class Acquisition {
     Reply granted = null;
     boolean isLate = false;
     try {
-      Reply reply = poll(call, isQuiet);
+      Reply reply = poll(call);
       Job.logWarnings(claim.name(), reply.body());
       if (!reply.isSuccess()) {
         throw refusal(reply);
@@ -152,11 +159,11 @@ final class Acquisition {
   /**
    * Asks until the lock is granted, the wait is over, or the cluster refuses for another reason.
    */
-  private Reply poll(Call call, boolean isQuiet) throws InterruptedException {
+  private Reply poll(Call call) throws InterruptedException {
     // A busy client first tries without a wait, so that a free lock needs no connection of its own.
     Reply reply =
         isQuiet && Clock.nowMs() < waitUntilMs
-            ? call.ask(() -> request(POLL_MS_MAX))
+            ? pollOnce(call)
             : engine.admission.admit(call, () -> request(0));
     while (true) {
       hasPlace = reply.is("held") && isContinued;
@@ -166,8 +173,21 @@ final class Acquisition {
       if (!hasPlace) {
         return reply;
       }
-      reply = call.ask(() -> request(POLL_MS_MAX));
+      reply = pollOnce(call);
     }
+  }
+
+  private Reply pollOnce(Call call) throws InterruptedException {
+    Reply reply =
+        call.ask(
+            () -> {
+              isBorrowing = call.isStarved() && engine.waiters.mayBorrow();
+              return request(isBorrowing ? BRIEF_POLL_MS : POLL_MS_MAX);
+            });
+    if (isBorrowing) {
+      engine.waiters.endBorrowing();
+    }
+    return reply;
   }
 
   private Request request(long pollMsMax) {
@@ -176,12 +196,15 @@ final class Acquisition {
     long waitMs = Math.min(leftMs, pollMsMax);
     Map<String, Object> body = new HashMap<>(fields);
     body.put("wait_ms", waitMs);
-    body.put("queued_ms", nowMs - begunMs);
+    // The time to connect must not cost a waiter its place.
+    body.put("queued_ms", (LongSupplier) () -> Clock.nowMs() - begunMs);
     isContinued = leftMs > waitMs;
     if (isContinued) {
       body.put("continued", true);
     }
-    return Request.acquire(body);
+    Request.Rank inCrowd =
+        waitMs > BRIEF_POLL_MS ? Request.Rank.WAITER_IN_CROWD : Request.Rank.ACQUIRE_IN_CROWD;
+    return Request.acquire(body, isQuiet ? Request.Rank.USUAL : inCrowd);
   }
 
   private void cancel(String requestId, @Nullable Reply granted) {

@@ -2,17 +2,16 @@ package lockstead;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.IdentityHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
-import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
@@ -39,13 +38,23 @@ final class Call {
 
   private final Cluster cluster;
   private final Map<Node, Tries> tries = new HashMap<>();
-  private final IdentityHashMap<CompletableFuture<Reply>, Node> open = new IdentityHashMap<>();
-  private final BlockingQueue<CompletableFuture<Reply>> ended = new LinkedBlockingQueue<>();
+  private final List<Copy> open = new ArrayList<>();
+  private final Semaphore ended = new Semaphore(0);
   private long deadlineMs;
   private long pollLateMs;
-  private boolean isWaiting;
+  private long starvedAtMs = Long.MAX_VALUE;
+  private boolean outlastsClient;
   private boolean mayHaveTakenEffect;
   private boolean hasWarned;
+
+  /** An open request, and by how much its response may be late. */
+  private record Copy(Exchange exchange, long lateMs) {
+    /** A node that takes no connection is left without sitting out the wait. */
+    long limitMs() {
+      long waitMs = exchange.request.waitMs();
+      return lateMs + (exchange.isWaiting() ? waitMs : Math.min(waitMs, SILENCE_MS));
+    }
+  }
 
   /** This call's tries at one node. */
   private static final class Tries {
@@ -63,6 +72,18 @@ final class Call {
   /** A call with the client's timeout. */
   Call(Cluster cluster) {
     this(cluster, Clock.nowMs() + cluster.timeoutMs);
+  }
+
+  /** A call that ends a guard's lock. It goes on after the client's close, if that lock does. */
+  static Call toEnd(Cluster cluster, Lease lease, long deadlineMs) {
+    Call call = new Call(cluster, deadlineMs);
+    call.outlastsClient = lease.outlastsClient();
+    return call;
+  }
+
+  /** Whether its copies have got no file descriptor for a while. */
+  boolean isStarved() {
+    return starvedAtMs <= Clock.nowMs() - SILENCE_MS;
   }
 
   long deadlineMs() {
@@ -92,18 +113,21 @@ final class Call {
       throw new InterruptedException();
     }
     tries.clear();
+    starvedAtMs = Long.MAX_VALUE;
     try {
       return untilDefinite(copies);
     } catch (InterruptedException e) {
       // The next call starts elsewhere, because callers may always leave before a copy counts as
       // silent. If the node of a wait hangs, the cancel that follows finds that out.
-      if (!isWaiting) {
-        open.values().forEach(cluster::passOver);
+      for (Copy copy : open) {
+        if (!copy.exchange().isWaiting()) {
+          cluster.passOver(copy.exchange().node());
+        }
       }
       throw e;
     } finally {
       mayHaveTakenEffect |= !open.isEmpty();
-      open.keySet().forEach(copy -> copy.cancel(false));
+      open.forEach(copy -> copy.exchange().cancel());
       open.clear();
     }
   }
@@ -112,7 +136,9 @@ final class Call {
     long begunMs = Clock.nowMs();
     long nextCopyAtMs = 0;
     for (boolean isFirst = true; ; isFirst = false) {
-      cluster.checkOpen();
+      if (!outlastsClient) {
+        cluster.checkOpen();
+      }
       long nowMs = Clock.nowMs();
       boolean hasTime = isFirst || nowMs < deadlineMs;
       if (!hasTime && open.isEmpty()) {
@@ -121,12 +147,10 @@ final class Call {
       if (hasTime && nowMs >= nextCopyAtMs) {
         nextCopyAtMs = sendCopy(copies, nowMs);
       }
-      CompletableFuture<Reply> copy =
-          ended.poll(hasTime ? Math.min(nextCopyAtMs - nowMs, LOOK_MS) : LOOK_MS, MILLISECONDS);
-      if (copy == null || open.remove(copy) == null) {
+      Reply reply = nextReply(hasTime ? Math.min(nextCopyAtMs - nowMs, LOOK_MS) : LOOK_MS);
+      if (reply == null) {
         continue;
       }
-      Reply reply = copy.join();
       if (reply.isDefinite()) {
         return reply;
       }
@@ -144,9 +168,27 @@ final class Call {
     }
   }
 
+  /**
+   * Waits for a copy that ends or is too late, and takes it out. Returns null if there is none yet.
+   */
+  private @Nullable Reply nextReply(long sleepMsMax) throws InterruptedException {
+    long sleepMs = sleepMsMax;
+    for (Copy copy : open) {
+      sleepMs = Math.min(sleepMs, copy.exchange().sentMs + copy.limitMs() - Clock.nowMs());
+    }
+    var unused = ended.tryAcquire(sleepMs, MILLISECONDS);
+    for (int i = 0; i < open.size(); i++) {
+      Copy copy = open.get(i);
+      if (copy.exchange().endAfter(copy.limitMs())) {
+        return open.remove(i).exchange().reply.join();
+      }
+    }
+    return null;
+  }
+
   /** Sends a copy to the node whose turn it is, if any is ready. Returns when to come back. */
   private long sendCopy(Supplier<Request> copies, long nowMs) {
-    open.values().forEach(Node::noteTrouble); // They are silent.
+    open.forEach(copy -> copy.exchange().noteSilence());
     Node node =
         Collections.min(cluster.nodes(), Comparator.comparingLong(each -> readyAtMs(each, nowMs)));
     if (readyAtMs(node, nowMs) > nowMs) {
@@ -154,15 +196,15 @@ final class Call {
     }
     Request request = copies.get();
     long waitMs = request.waitMs();
-    isWaiting = waitMs > 0;
     long lateMs = Transport.RESPONSE_MS_MAX;
     if (waitMs > 0 && nowMs + waitMs + pollLateMs < deadlineMs) {
       lateMs = Math.min(pollLateMs, lateMs);
     }
-    triesAt(node).nextAtMs = nowMs + (SILENCE_MS << Collections.frequency(open.values(), node));
-    CompletableFuture<Reply> copy = cluster.send(node, request, waitMs + lateMs);
-    open.put(copy, node);
-    copy.whenComplete((reply, cancelled) -> ended.add(copy));
+    long openThere = open.stream().filter(copy -> copy.exchange().node().equals(node)).count();
+    triesAt(node).nextAtMs = nowMs + (SILENCE_MS << openThere);
+    Exchange exchange = cluster.send(node, request);
+    open.add(new Copy(exchange, lateMs));
+    exchange.reply.thenRun(ended::release);
     return waitMs > 0 ? Long.MAX_VALUE : nowMs + SILENCE_MS;
   }
 
@@ -178,6 +220,8 @@ final class Call {
     Log.debug("trying again after " + reply);
     long nowMs = Clock.nowMs();
     mayHaveTakenEffect |= reply.mayHaveTakenEffect();
+    starvedAtMs =
+        reply.kind() == Reply.Kind.STARVED ? Math.min(starvedAtMs, nowMs) : Long.MAX_VALUE;
     if (nowMs - reply.sentMs() >= pollLateMs) {
       pollLateMs = Math.min(2 * pollLateMs, Transport.RESPONSE_MS_MAX);
     }
@@ -194,7 +238,9 @@ final class Call {
       Reply failure = triesAt(node).lastFailure;
       kinds.add(failure == null ? Reply.Kind.UNKNOWN : failure.kind());
     }
-    if (kinds.contains(Reply.Kind.UNKNOWN) || kinds.contains(Reply.Kind.BUSY)) {
+    if (kinds.contains(Reply.Kind.UNKNOWN)
+        || kinds.contains(Reply.Kind.BUSY)
+        || kinds.contains(Reply.Kind.STARVED)) {
       return false;
     }
     return kinds.contains(Reply.Kind.LOCAL_REFUSAL)

@@ -7,7 +7,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Flow;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
@@ -38,6 +37,7 @@ final class Cluster {
   private volatile @Nullable Node namedLeader;
   private volatile @Nullable Node lastAnswered;
   private volatile long roundTripMs;
+  private volatile boolean isClosed;
 
   Cluster(List<Node> endpoints, Credentials credentials, long timeoutMs) {
     this.endpoints = endpoints;
@@ -99,28 +99,25 @@ final class Cluster {
     return roundTripMs;
   }
 
-  /** Sends one request, and learns from its outcome. Cancel the future to close the connection. */
-  CompletableFuture<Reply> send(Node node, Request request, long timeoutMs) {
-    Transport.Route route =
-        new Transport.Route(node, Objects.requireNonNullElse(id.get(), ""), this::noteHeaders);
-    CompletableFuture<Reply> reply = transport.send(route, request, timeoutMs, null);
-    CompletableFuture<Reply> noted =
-        reply.handle(
-            (outcome, cancelled) ->
-                cancelled != null
-                    ? Reply.failure(node, 0, Reply.Kind.UNKNOWN, "the request was given up")
-                    : note(request, outcome));
-    noted.whenComplete((outcome, cancelled) -> reply.cancel(false));
-    return noted;
+  /** Sends one request, and learns from its outcome. */
+  Exchange send(Node node, Request request) {
+    resolveNames();
+    String cluster = Objects.requireNonNullElse(id.get(), "");
+    var route = new Exchange.Route(node, cluster, this::noteHeaders, reply -> note(request, reply));
+    return transport.send(route, request, null);
   }
 
   /** Opens a stream at whichever cluster the node belongs to. */
-  CompletableFuture<Reply> stream(Node node, Request request, Flow.Subscriber<String> lines) {
+  Exchange stream(Node node, Request request, EventStream stream) {
+    resolveNames();
     return transport.send(
-        new Transport.Route(node, "", (cluster, leader) -> true), request, Clock.FOREVER_MS, lines);
+        Exchange.Route.toAnyCluster(node, (cluster, leader) -> true), request, stream);
   }
 
-  private Reply note(Request request, Reply reply) {
+  private void note(Request request, Reply reply) {
+    if (reply.kind() == Reply.Kind.STARVED) {
+      return;
+    }
     Node node = reply.node();
     long nowMs = Clock.nowMs();
     node.isForeign = reply.is("wrong_cluster");
@@ -130,10 +127,9 @@ final class Cluster {
       if (request.waitMs() == 0) {
         roundTripMs = (3 * roundTripMs + nowMs - reply.sentMs()) / 4;
       }
-      return reply;
+      return;
     }
     node.noteTrouble();
-    resolveNames();
     if (reply.is("overloaded")) {
       long pauseMs = Math.min(reply.body().number("retry_after_ms"), Transport.RESPONSE_MS_MAX);
       node.busyUntilMs = nowMs + (long) (pauseMs * ThreadLocalRandom.current().nextDouble(1, 1.5));
@@ -141,7 +137,6 @@ final class Cluster {
     if (node.equals(namedLeader) && (node.isForeign || reply.kind() == Reply.Kind.STRANGER)) {
       namedLeader = null;
     }
-    return reply;
   }
 
   private boolean noteHeaders(String cluster, String leader) {
@@ -168,24 +163,30 @@ final class Cluster {
   }
 
   private void probe(Node node, String cluster) {
-    Transport.Route route = new Transport.Route(node, "", (shown, leader) -> shown.equals(cluster));
-    threads.run(
-        () ->
-            transport
-                .send(route, Request.LIVEZ, Transport.RESPONSE_MS_MAX, null)
-                .thenAccept(
-                    reply -> {
-                      if (reply.isSuccess()) {
-                        namedLeader = node;
-                      }
-                    }));
+    var route = Exchange.Route.toAnyCluster(node, (shown, leader) -> shown.equals(cluster));
+    Exchange probe = transport.send(route, Request.LIVEZ, null);
+    probe.reply.thenAccept(
+        reply -> {
+          if (reply.isSuccess()) {
+            namedLeader = node;
+          }
+        });
+    threads.after(Transport.RESPONSE_MS_MAX, probe::cancel);
   }
 
+  /**
+   * All names are looked up ahead of time: after a failover, the client needs a node to which it
+   * has never connected.
+   */
   private void resolveNames() {
-    if (credentials.mayUseOtherAddresses() && isDue(nextResolveAtMs)) {
-      endpoints.stream()
-          .filter(node -> node.hasHostName)
-          .forEach(node -> threads.run(node::resolve));
+    if (!isDue(nextResolveAtMs)) {
+      return;
+    }
+    for (Node node : endpoints) {
+      CompletableFuture<?> known = node.host.lookUp(threads);
+      if (credentials.mayUseOtherAddresses()) {
+        known.thenRun(node::updateAlternatives);
+      }
     }
   }
 
@@ -197,7 +198,7 @@ final class Cluster {
   }
 
   boolean isClosed() {
-    return transport.isClosed();
+    return isClosed;
   }
 
   void checkOpen() {
@@ -206,8 +207,15 @@ final class Cluster {
     }
   }
 
-  /** Ends all calls. The threads are closed apart, once the locks were told. */
+  /** Ends all calls, except those that outlast the client. */
   void close() {
+    isClosed = true;
+    transport.cancelAll();
+  }
+
+  /** Ends the connections, and waits for the threads. */
+  void shutDown() {
     transport.close();
+    threads.close();
   }
 }

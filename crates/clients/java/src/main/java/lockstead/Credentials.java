@@ -2,6 +2,7 @@ package lockstead;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
+import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.file.Files;
@@ -20,6 +21,7 @@ import org.jspecify.annotations.Nullable;
 /** The API key, and the certificates to trust. */
 final class Credentials {
   private static final int KEY_FILE_BYTES_MAX = 1_024;
+  private static final int CA_FILE_BYTES_MAX = 16 << 20;
 
   private final @Nullable Path keyFile;
   private final @Nullable Path ca;
@@ -46,7 +48,6 @@ final class Credentials {
     if (!key.isEmpty() && !isHttps) {
       throw new IllegalArgumentException("a key is only sent over https: use https:// endpoints");
     }
-    // HttpClient would refuse such a header with an error that shows it.
     if (!key.chars().allMatch(c -> c > ' ' && c <= '~')) {
       throw new IllegalArgumentException("the key has spaces, or characters that are not ASCII");
     }
@@ -77,15 +78,17 @@ final class Credentials {
     return !isHttps || ca != null;
   }
 
-  SSLContext tls() {
+  /** Null without https. */
+  @Nullable SSLContext tls() {
+    if (!isHttps) {
+      return null;
+    }
     try {
-      if (isHttps && ca == null) {
+      if (ca == null) {
         return SSLContext.getDefault();
       }
-      // Without https this trusts nothing, which saves loading the system's certificates.
       SSLContext context = SSLContext.getInstance("TLS");
-      context.init(
-          new KeyManager[0], isHttps && ca != null ? trusting(ca) : new TrustManager[0], null);
+      context.init(new KeyManager[0], trusting(ca), null);
       return context;
     } catch (IOException | GeneralSecurityException e) {
       throw new IllegalArgumentException(
@@ -96,7 +99,7 @@ final class Credentials {
   private static TrustManager[] trusting(Path ca) throws IOException, GeneralSecurityException {
     KeyStore store = KeyStore.getInstance("PKCS12");
     store.load(null, null);
-    try (InputStream file = Files.newInputStream(ca)) {
+    try (InputStream file = new ByteArrayInputStream(readCertificates(ca))) {
       for (Certificate certificate :
           CertificateFactory.getInstance("X.509").generateCertificates(file)) {
         store.setCertificateEntry("ca-" + store.size(), certificate);
@@ -109,6 +112,23 @@ final class Credentials {
         TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
     factory.init(store);
     return factory.getTrustManagers();
+  }
+
+  /** PEM as the JDK wants it, or else the file as it is: the JDK also reads DER. */
+  private static byte[] readCertificates(Path ca) throws IOException {
+    byte[] bytes;
+    try (InputStream file = Files.newInputStream(ca)) {
+      bytes = file.readNBytes(CA_FILE_BYTES_MAX + 1);
+    }
+    if (bytes.length > CA_FILE_BYTES_MAX) {
+      throw new IOException("the file is larger than 16 MiB");
+    }
+    // PEM is ASCII, so this drops byte order marks and also reads UTF-16.
+    String text = new String(bytes, ISO_8859_1).replaceAll("[\\x00\\xef\\xbb\\xbf\\xfe\\xff]", "");
+    if (!text.contains("-----BEGIN")) {
+      return bytes;
+    }
+    return String.join("\n", text.lines().map(String::strip).toList()).getBytes(ISO_8859_1);
   }
 
   private static @Nullable Path pathIn(String variable) {

@@ -1,8 +1,13 @@
 package lockstead;
 
+import java.lang.invoke.MethodHandles;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
 import java.util.regex.Matcher;
@@ -13,6 +18,8 @@ final class Engine {
   /** The shortest TTL that a cluster grants. */
   private static final long KEEP_MS_MIN = 100;
 
+  private static final int NAMES_SHOWN_MAX = 10;
+
   final Cluster cluster;
   final Chores chores;
   final Renewer renewer;
@@ -21,6 +28,24 @@ final class Engine {
   final Map<String, String> labels = Host.labels();
 
   private final AtomicLong allowedKeepMs = new AtomicLong(KEEP_MS_MIN);
+
+  /**
+   * The locks that outlast the client's close. Its threads and connections end with the last one.
+   */
+  private final Set<Lease> lasting = ConcurrentHashMap.newKeySet();
+
+  private final AtomicBoolean isShutDown = new AtomicBoolean();
+
+  static {
+    // A class that is first needed while the heap is full stays unusable for good.
+    for (Class<?> needed : List.of(Log.class, LostReason.class, Text.class)) {
+      try {
+        MethodHandles.lookup().ensureInitialized(needed);
+      } catch (IllegalAccessException e) {
+        throw new LinkageError("the class is in this package", e);
+      }
+    }
+  }
 
   Engine(Cluster cluster) {
     this.cluster = cluster;
@@ -53,8 +78,31 @@ final class Engine {
     }
     Guard guard = new Guard(this, lease, owner);
     lease.guard = new WeakReference<>(guard);
-    renewer.add(lease);
+    try {
+      keepAlive(lease);
+    } catch (RuntimeException | Error e) { // The lock is left to expire.
+      lease.end();
+      owner.end(lease, null);
+      forget(lease);
+      throw e;
+    }
     return guard;
+  }
+
+  private void keepAlive(Lease lease) {
+    renewer.add(lease);
+    if (lease.outlastsClient()) {
+      lasting.add(lease);
+      lease.onLost(loss -> forget(lease));
+    }
+    cluster.checkOpen(); // A close may have missed this lease.
+  }
+
+  /** Takes in that a lease needs no more requests. */
+  void forget(Lease lease) {
+    if (lasting.remove(lease) && cluster.isClosed()) {
+      shutDownIfUnused();
+    }
   }
 
   /**
@@ -83,7 +131,7 @@ final class Engine {
    * Marks the work as done, and renews the lock one last time. It tries while the lock is valid.
    */
   void keep(Lease lease, long restMs) {
-    Call call = new Call(cluster, lease.deadlineMs());
+    Call call = Call.toEnd(cluster, lease, lease.deadlineMs());
     Function<Long, Reply> keepFor =
         lengthMs ->
             Threads.uninterruptibly(
@@ -111,13 +159,12 @@ final class Engine {
   }
 
   /** Releases a token. An interrupt doesn't stop it. */
-  void release(Request release, long deadlineMs) {
-    if (!Threads.uninterruptibly(() -> admission.releases.take(() -> deadlineMs))) {
+  void release(Request release, Call call) {
+    if (!Threads.uninterruptibly(() -> admission.releases.take(call::deadlineMs))) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's releases, so nothing was sent");
     }
     try {
-      Call call = new Call(cluster, deadlineMs);
       Reply reply = Threads.uninterruptibly(() -> call.ask(release));
       if (!(reply.is("not_holder")
           && call.mayHaveTakenEffect())) { // An earlier copy may have released it.
@@ -163,7 +210,30 @@ final class Engine {
 
   void close() {
     cluster.close();
-    renewer.close();
-    cluster.threads.close();
+    List<Lease> ending =
+        renewer.leases().stream()
+            .filter(lease -> !lease.outlastsClient() && lease.isHeld())
+            .toList();
+    ending.forEach(lease -> lease.lose(LostReason.EXPIRED, "its client was closed"));
+    if (!lasting.isEmpty()) {
+      List<String> names =
+          lasting.stream()
+              .limit(NAMES_SHOWN_MAX)
+              .map(lease -> Text.quote(lease.grant.name()))
+              .toList();
+      Log.warn(
+          "the client is closed, but renews the locks of running tasks until their unlock, such as "
+              + String.join(", ", names));
+      long giveUpAtMs = Clock.nowMs() + Threads.CLOSE_MS_MAX;
+      ending.forEach(lease -> lease.awaitCallbacks(giveUpAtMs));
+    }
+    shutDownIfUnused();
+  }
+
+  private void shutDownIfUnused() {
+    if (lasting.isEmpty() && isShutDown.compareAndSet(false, true)) {
+      renewer.stop();
+      cluster.shutDown();
+    }
   }
 }

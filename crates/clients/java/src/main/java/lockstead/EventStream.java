@@ -3,32 +3,42 @@ package lockstead;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Flow;
 import java.util.concurrent.LinkedBlockingQueue;
+import org.apache.hc.core5.http.nio.CapacityChannel;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One connection of a watch, read as server-sent events. It reads a line only when one is asked
- * for.
+ * One connection of a watch, read as server-sent events. It reads only a little ahead of its
+ * caller.
  */
-final class EventStream implements Flow.Subscriber<String> {
+final class EventStream {
   /** A node sends a sign of life every 5 s. */
   private static final long SILENCE_MS_MAX = 15_000;
+
+  private static final int READ_AHEAD_BYTES = 64 << 10;
+  private static final Set<String> FIELDS = Set.of("event", "id", "data");
 
   private final Node node;
   private final long openMsMax;
 
-  /** Lines, the subscription once the stream is open, and a reply at its end. */
+  /** Bytes, a channel whenever the connection pauses, and a reply at the end. */
   private final BlockingQueue<Object> inbox = new LinkedBlockingQueue<>();
 
-  private final Map<String, String> fields = new HashMap<>();
-  private @Nullable CompletableFuture<Reply> response;
-  private Flow.@Nullable Subscription subscription;
+  private final Map<String, StringBuilder> fields = new HashMap<>();
+  private final ByteArrayOutputStream line = new ByteArrayOutputStream();
+  private ByteBuffer unread = ByteBuffer.allocate(0);
+  private byte lastByte;
+  private int blockBytes;
+  private boolean isOpen;
+  private @Nullable Exchange exchange;
 
   /** The lines up to an empty one. A field that is missing is empty. */
   record Block(String kind, String id, Json data) {}
@@ -50,42 +60,80 @@ final class EventStream implements Flow.Subscriber<String> {
 
   static EventStream open(Cluster cluster, Node node, Request request, long openMsMax) {
     EventStream stream = new EventStream(node, openMsMax);
-    stream.response = cluster.stream(node, request, stream);
-    stream.response.whenComplete(
-        (reply, cancelled) ->
-            stream.inbox.add(reply != null ? reply : stream.failure("it was closed")));
+    stream.exchange = cluster.stream(node, request, stream);
+    stream.exchange.reply.thenAccept(stream.inbox::add);
     return stream;
+  }
+
+  /** The first bytes, which may be none, show that the stream is open. */
+  void add(ByteBuffer bytes) {
+    inbox.add(bytes);
+  }
+
+  void resumeOnceRead(CapacityChannel paused) {
+    inbox.add(paused);
   }
 
   /** An interrupt loses nothing. A block that the end of the stream cuts off is dropped. */
   Block next() throws InterruptedException, Ended {
+    if (Thread.interrupted()) {
+      throw new InterruptedException();
+    }
+    for (String text = nextLine(); !text.isEmpty(); text = nextLine()) {
+      String[] parts = text.split(":", 2);
+      if (parts.length > 1 && FIELDS.contains(parts[0])) {
+        fields.computeIfAbsent(parts[0], any -> new StringBuilder()).append(parts[1]).append('\n');
+      }
+    }
+    return endBlock();
+  }
+
+  /** A line ends with CR, LF or both. */
+  private String nextLine() throws InterruptedException, Ended {
     while (true) {
-      Object item = inbox.poll(subscription == null ? openMsMax : SILENCE_MS_MAX, MILLISECONDS);
-      if (item == null || item instanceof Reply) {
-        throw new Ended(item instanceof Reply reply ? reply : failure("it is silent"));
+      while (!unread.hasRemaining()) {
+        receive();
       }
-      if (item instanceof Flow.Subscription opened) {
-        subscription = opened;
+      if (++blockBytes > HttpMessages.BODY_BYTES_MAX) {
+        throw new Ended(failure("an event is too large"));
       }
-      Objects.requireNonNull(subscription).request(1);
-      if (item instanceof String line && line.isEmpty()) {
-        return endBlock();
-      } else if (item instanceof String line) {
-        String[] parts = line.split(":", 2);
-        String value = parts.length > 1 ? parts[1].strip() : "";
-        fields.merge(parts[0], value, (before, more) -> before + "\n" + more);
+      boolean followsReturn = lastByte == '\r';
+      lastByte = unread.get();
+      if (lastByte == '\r' || (lastByte == '\n' && !followsReturn)) {
+        String text = line.toString(UTF_8);
+        line.reset();
+        return text;
+      } else if (lastByte != '\n') {
+        line.write(lastByte);
       }
     }
   }
 
+  private void receive() throws InterruptedException, Ended {
+    Object item = inbox.poll(isOpen ? SILENCE_MS_MAX : openMsMax, MILLISECONDS);
+    if (item instanceof ByteBuffer bytes) {
+      isOpen = true;
+      unread = bytes;
+    } else if (item instanceof CapacityChannel paused) {
+      try {
+        paused.update(READ_AHEAD_BYTES);
+      } catch (IOException | IllegalStateException e) {
+        throw new Ended(failure("the connection has failed"));
+      }
+    } else {
+      throw new Ended(item instanceof Reply reply ? reply : failure("it is silent"));
+    }
+  }
+
+  private String field(String name, String ifMissing) {
+    return Objects.toString(fields.get(name), ifMissing).strip();
+  }
+
   private Block endBlock() throws Ended {
-    Json data = Json.parse(fields.getOrDefault("data", "{}").getBytes(UTF_8));
-    Block block =
-        new Block(
-            fields.getOrDefault("event", ""),
-            fields.getOrDefault("id", ""),
-            data == null ? Json.EMPTY : data);
+    Json data = Json.parse(field("data", "{}").getBytes(UTF_8));
+    Block block = new Block(field("event", ""), field("id", ""), data == null ? Json.EMPTY : data);
     fields.clear();
+    blockBytes = 0;
     if (block.kind().equals("end")) {
       throw new Ended(failure(Text.plain(block.data().object("error").string("message"))));
     }
@@ -101,26 +149,6 @@ final class EventStream implements Flow.Subscriber<String> {
 
   /** Any thread may call it. */
   void close() {
-    Objects.requireNonNull(response).cancel(false);
-  }
-
-  @Override
-  public void onSubscribe(Flow.Subscription opened) {
-    inbox.add(opened);
-  }
-
-  @Override
-  public void onNext(String line) {
-    inbox.add(line);
-  }
-
-  @Override
-  public void onError(Throwable error) {
-    inbox.add(failure("the connection has failed"));
-  }
-
-  @Override
-  public void onComplete() {
-    inbox.add(failure("the stream has ended"));
+    Objects.requireNonNull(exchange).cancel();
   }
 }

@@ -1,15 +1,12 @@
 package lockstead;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
 import java.time.Duration;
-import java.util.Map;
 import java.util.Objects;
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
 import java.util.function.Consumer;
+import lockstead.Holdings.Holding;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -17,35 +14,27 @@ import org.jspecify.annotations.Nullable;
  * sends no request. All objects of one client with the same name are the same lock.
  *
  * <p>Each thread waits in the cluster's queue, so threads and programs are served in the order of
- * their arrival. Threads of one client exclude each other even after a loss, and see each other's
- * writes as with any {@code Lock}. The lock of a thread that ends without unlocking it expires.
+ * their arrival. Threads of one client exclude each other even after a loss (but see {@link
+ * #isHeldByCurrentThread}), and see each other's writes as with any {@code Lock}. The lock of a
+ * thread that ends without unlocking it expires.
  *
  * <p>Unlike a local lock, this one can be lost. Then {@link #fence}, a re-entry and the last {@link
  * #unlock} throw {@link NotHolderException}. The methods that take the lock throw {@link
  * UnavailableException} if no node responds in their time, and {@link RefusedException}.
  */
 public final class FencedLock implements Lock {
-  /** The longest sleep, so that a waiter soon sees a closed client or a thread that has ended. */
-  private static final long LOOK_MS = 250;
-
   private final Engine engine;
-  private final Map<String, Holding> holdings;
+  private final Holdings holdings;
   private final String name;
   private final LockOptions options;
+  private final @Nullable Candidate candidate;
 
-  /** A thread's hold. It is in the client's map from the first entry to the last unlock. */
-  static final class Holding {
-    private final Thread thread = Thread.currentThread();
-    private final CountDownLatch ended = new CountDownLatch(1);
-    private final Guard guard;
-    private long count = 1;
-
-    private Holding(Guard guard) {
-      this.guard = guard;
-    }
-  }
-
-  FencedLock(Engine engine, Map<String, Holding> holdings, String name, LockOptions options) {
+  FencedLock(
+      Engine engine,
+      Holdings holdings,
+      String name,
+      LockOptions options,
+      @Nullable Candidate candidate) {
     boolean isPlain = options.isExclusive() && options.also().isEmpty() && options.keepMs() == 0;
     Claim.require(
         isPlain && !options.has("owner") && !options.has("schedule") && options.waitMs() == 0,
@@ -54,6 +43,7 @@ public final class FencedLock implements Lock {
     this.holdings = holdings;
     this.name = Objects.requireNonNull(name);
     this.options = options;
+    this.candidate = candidate;
   }
 
   /**
@@ -89,10 +79,17 @@ public final class FencedLock implements Lock {
    */
   @Override
   public void unlock() {
+    if (candidate == null) {
+      leave();
+    } else {
+      candidate.leave(this::leave);
+    }
+  }
+
+  private void leave() {
     Holding holding = own();
-    if (--holding.count == 0) {
-      holdings.remove(name);
-      holding.ended.countDown();
+    if (--holding.entries == 0) {
+      holdings.end(holding);
       holding.guard.close();
     }
   }
@@ -123,12 +120,35 @@ public final class FencedLock implements Lock {
   }
 
   /**
-   * Whether this thread has taken the lock, and has not lost it. After a loss it still has to
-   * unlock.
+   * Whether this thread has taken the lock, and has not lost it.
+   *
+   * <p>Once this has told a thread of a loss, that thread need not unlock, and must stop its work:
+   * other threads are let in after two seconds. Its next lock takes the lock afresh, with a new
+   * fencing token, and is undone by its next unlock.
    */
   public boolean isHeldByCurrentThread() {
-    Holding holding = ownOrNull();
-    return holding != null && holding.guard.isHeld();
+    Holding holding = holdings.ofThisThread(name);
+    if (holding == null) {
+      return false;
+    }
+    boolean isHeld = holding.guard.isHeld();
+    if (!isHeld) {
+      holdings.noteKnownLost(holding);
+    }
+    return isHeld;
+  }
+
+  /** Whether the other is the same lock: it has the same client and name. */
+  @Override
+  public boolean equals(@Nullable Object other) {
+    return other instanceof FencedLock lock
+        && lock.holdings.equals(holdings)
+        && lock.name.equals(name);
+  }
+
+  @Override
+  public int hashCode() {
+    return name.hashCode();
   }
 
   @Override
@@ -137,12 +157,17 @@ public final class FencedLock implements Lock {
   }
 
   private boolean enter(long waitMs) throws InterruptedException {
+    return candidate == null ? take(waitMs) : candidate.enter(this, () -> take(waitMs));
+  }
+
+  private boolean take(long waitMs) throws InterruptedException {
     if (Thread.interrupted()) {
       throw new InterruptedException();
     }
-    Holding own = ownOrNull();
-    if (own != null) {
-      checkHeld(own).count++;
+    Holding own = holdings.ofThisThread(name);
+    // A leader would take a fresh lock for a good heartbeat, and would never be revoked.
+    if (own != null && (!own.isKnownLost() || (candidate != null && candidate.isLeader()))) {
+      checkHeld(own).entries++;
       return true;
     }
     long waitUntilMs = Clock.nowMs() + waitMs;
@@ -155,32 +180,15 @@ public final class FencedLock implements Lock {
         return false;
       }
       guard.endWithThread();
-      Holding other = holdings.putIfAbsent(name, new Holding(guard));
-      if (other == null) {
+      if (holdings.begin(name, guard)) {
         return true;
       }
-      // That thread has lost the lock and not unlocked yet. Other programs need not wait for it.
+      // A thread has lost the lock and not unlocked yet. Other programs need not wait for it.
       giveBack(guard);
-      if (!awaitEnd(other, waitUntilMs)) {
+      if (!holdings.awaitEnd(name, waitUntilMs, engine.cluster)) {
         return false;
       }
     }
-  }
-
-  /** Returns whether the other thread has unlocked or ended in time. */
-  private boolean awaitEnd(Holding other, long waitUntilMs) throws InterruptedException {
-    while (other.thread.isAlive()) {
-      engine.cluster.checkOpen();
-      long leftMs = waitUntilMs - Clock.nowMs();
-      if (other.ended.await(Math.min(leftMs, LOOK_MS), MILLISECONDS)) {
-        return true;
-      }
-      if (leftMs <= LOOK_MS) {
-        return false;
-      }
-    }
-    holdings.remove(name, other);
-    return true;
   }
 
   private static void giveBack(Guard unused) {
@@ -199,13 +207,8 @@ public final class FencedLock implements Lock {
     return holding;
   }
 
-  private @Nullable Holding ownOrNull() {
-    Holding holding = holdings.get(name);
-    return holding != null && holding.thread.equals(Thread.currentThread()) ? holding : null;
-  }
-
   private Holding own() {
-    Holding holding = ownOrNull();
+    Holding holding = holdings.ofThisThread(name);
     if (holding == null) {
       throw new IllegalMonitorStateException(
           "this thread has not taken the lock " + Text.quote(name));

@@ -113,7 +113,11 @@ public final class Guard implements AutoCloseable {
     }
     owner.noteKept(lease);
     owner.end(lease, null);
-    engine.keep(lease, restMs);
+    try {
+      engine.keep(lease, restMs);
+    } finally {
+      engine.forget(lease);
+    }
   }
 
   /** Like {@link #close}, but for a scheduled job it records neither a success nor a failure. */
@@ -169,7 +173,11 @@ public final class Guard implements AutoCloseable {
   /** Runs the release if the lock is still held, and this is the last guard of its token. */
   private void finish(Runnable release) {
     NotHolderException loss = lease.loss();
-    owner.end(lease, loss == null ? release : null);
+    try {
+      owner.end(lease, loss == null ? release : null);
+    } finally {
+      engine.forget(lease);
+    }
     if (loss != null) {
       throw releaseLater(loss);
     }
@@ -204,9 +212,12 @@ public final class Guard implements AutoCloseable {
     try {
       if (hasOwner) {
         long untilMs = Math.min(deadlineMs, lease.deadlineMs());
-        LateReleases.send(name(), lease.grant.token(), () -> engine.release(release, untilMs));
+        LateReleases.send(
+            name(),
+            lease.grant.token(),
+            () -> engine.release(release, Call.toEnd(engine.cluster, lease, untilMs)));
       } else {
-        engine.release(release, deadlineMs);
+        engine.release(release, Call.toEnd(engine.cluster, lease, deadlineMs));
       }
     } catch (UnavailableException e) {
       Log.warn("the lock " + Text.quote(name()) + " is not released yet: " + e.getMessage());

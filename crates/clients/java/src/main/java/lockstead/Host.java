@@ -7,15 +7,10 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
-import java.nio.file.Files;
-import java.nio.file.Path;
-import java.time.ZoneId;
 import java.util.Map;
 import java.util.Objects;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 
-/** The facts about this machine and process that go into requests: labels and the time zone. */
+/** The facts about this machine and process: its variables, files and labels. */
 final class Host {
   private static final int FILE_BYTES_MAX = 256 << 10;
 
@@ -50,42 +45,5 @@ final class Host {
     } catch (UnknownHostException e) {
       return environment("HOSTNAME");
     }
-  }
-
-  /**
-   * The fields {@code zone} and {@code zone_rule} for the time zone that cron uses on this host.
-   */
-  static Map<String, String> zone() {
-    String given = environment("TZ").replaceFirst("^:", "");
-    if (!given.isEmpty() && !given.equals("/etc/localtime")) {
-      return Map.of("zone", zoneName(given));
-    }
-    String file = read("/etc/localtime");
-    if (file.isEmpty()) { // Windows has no such file, and a container without one runs in UTC.
-      return Map.of("zone", ZoneId.systemDefault().getId());
-    }
-    // The name is a guess, because a container often has one zone's file under the name of another.
-    // The node checks it against the rule in the file's last line (RFC 8536, section 3.3).
-    String name = zoneName(guessZone());
-    Matcher rule = Pattern.compile("\n([ -~]{1,128})\n\\z").matcher(file);
-    return rule.find() ? Map.of("zone", name, "zone_rule", rule.group(1)) : Map.of("zone", name);
-  }
-
-  private static String guessZone() {
-    try {
-      String link = Files.readSymbolicLink(Path.of("/etc/localtime")).toString();
-      return link.contains("zoneinfo") ? link : read("/etc/timezone").strip();
-    } catch (IOException e) {
-      return read("/etc/timezone").strip();
-    }
-  }
-
-  private static String zoneName(String nameOrPath) {
-    String name = nameOrPath.replaceFirst("^.*zoneinfo[^/]*/(posix/|right/)?", "");
-    if (!name.matches("[A-Za-z_-]+|[A-Za-z]+(/[\\w+-]+)+|[CEMP]ST\\d[CEMP]DT")) {
-      throw new IllegalArgumentException(
-          "the time zone of this host is unknown: set the option zone");
-    }
-    return name;
   }
 }

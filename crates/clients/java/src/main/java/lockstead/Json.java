@@ -16,6 +16,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.LongSupplier;
 import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 
@@ -105,6 +106,8 @@ final class Json implements Serializable {
         write(generator, item);
       }
       generator.writeEndArray();
+    } else if (value instanceof LongSupplier number) {
+      generator.writeNumber(number.getAsLong());
     } else {
       generator.writeObject(value);
     }

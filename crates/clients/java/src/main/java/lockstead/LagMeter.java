@@ -10,6 +10,11 @@ final class LagMeter {
   /** How often it checks that the program runs. A check may be late by as much without counting. */
   private static final long TICK_MS = 10;
 
+  /**
+   * A check that is this late is set again, since a full heap may have ended the timer's thread.
+   */
+  private static final long LOST_AFTER_MS = 1_000;
+
   private static final long RESTING = Long.MAX_VALUE;
 
   private final Cluster cluster;
@@ -36,9 +41,10 @@ final class LagMeter {
   }
 
   private synchronized boolean setDue() {
-    if (dueAtMs != RESTING) {
+    if (dueAtMs != RESTING && Clock.nowMs() < dueAtMs + LOST_AFTER_MS) {
       return false;
     }
+    beforeMs = blockedMs();
     dueAtMs = Clock.nowMs() + TICK_MS;
     return true;
   }

@@ -4,6 +4,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.locks.ReentrantLock;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The process's releases that may still reach the cluster. Until one does, an acquire with the
@@ -24,7 +25,18 @@ final class LateReleases {
   private static final Set<Note> NOTES = new LinkedHashSet<>();
 
   /** It has the name, because the answer for a wrong name says nothing about the token. */
-  private record Note(String name, String token) {}
+  private record Note(String name, String token) {
+    // These are written out for the same reason as in Claim.Terms.
+    @Override
+    public boolean equals(@Nullable Object other) {
+      return other instanceof Note note && note.name.equals(name) && note.token.equals(token);
+    }
+
+    @Override
+    public int hashCode() {
+      return token.hashCode();
+    }
+  }
 
   private LateReleases() {}
 

@@ -4,6 +4,9 @@ import java.lang.ref.WeakReference;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
@@ -38,12 +41,19 @@ final class Lease {
 
   private final Threads threads;
   private final ReentrantLock lock = new ReentrantLock();
-  private final List<Consumer<? super NotHolderException>> callbacks = new ArrayList<>();
+  private final List<Callback> callbacks = new ArrayList<>();
   private volatile long deadlineMs;
   private volatile @Nullable Loss loss;
   private volatile boolean isEnded;
 
   private record Loss(LostReason reason, String message) {}
+
+  private record Callback(
+      Consumer<? super NotHolderException> action, AtomicBoolean isStarted, CountDownLatch ended) {
+    Callback(Consumer<? super NotHolderException> action) {
+      this(action, new AtomicBoolean(), new CountDownLatch(1));
+    }
+  }
 
   Lease(Claim claim, Grant grant, Reply granted, Threads threads) {
     this.claim = claim;
@@ -59,6 +69,10 @@ final class Lease {
   long nextRenewalAtMs() {
     long nowMs = Clock.nowMs();
     return nowMs + Math.min(ttlMs, deadlineMs - nowMs) / 4;
+  }
+
+  boolean outlastsClient() {
+    return claim.options().outlastsClient();
   }
 
   long deadlineMs() {
@@ -103,7 +117,7 @@ final class Lease {
     } finally {
       lock.unlock();
     }
-    callbacks.forEach(this::tell); // Nothing is added once the loss is set.
+    startCallbacks();
     Log.warn(message);
   }
 
@@ -111,28 +125,64 @@ final class Lease {
     lock.lock();
     try {
       if (loss == null) {
-        callbacks.add(callback);
+        callbacks.add(new Callback(callback));
         return;
       }
     } finally {
       lock.unlock();
     }
-    tell(callback);
+    tell(new Callback(callback));
+  }
+
+  /**
+   * Starts the callbacks of a loss, and returns whether none is left. It may be repeated, because
+   * there may be no memory or no thread for them at first.
+   */
+  boolean startCallbacks() {
+    if (loss == null) {
+      return true;
+    }
+    try {
+      callbacks.forEach(this::tell); // Nothing is added once the loss is set.
+      return callbacks.stream().allMatch(callback -> callback.isStarted().get());
+    } catch (OutOfMemoryError e) {
+      return false;
+    }
   }
 
   /**
    * Each callback gets a thread, so that a slow one delays neither renewals nor other callbacks.
    */
-  private void tell(Consumer<? super NotHolderException> callback) {
+  private void tell(Callback callback) {
+    if (callback.isStarted().get()) {
+      return;
+    }
     threads.run(
         () -> {
+          NotHolderException known = Objects.requireNonNull(loss());
+          if (!callback.isStarted().compareAndSet(false, true)) {
+            return;
+          }
           try {
-            callback.accept(Objects.requireNonNull(loss()));
+            callback.action().accept(known);
           } catch (RuntimeException e) {
             Log.warn(
                 "the onLost callback of the lock " + Text.quote(grant.name()) + " has failed", e);
+          } finally {
+            callback.ended().countDown();
           }
         });
+  }
+
+  /** Waits until the callbacks of a loss have returned. */
+  void awaitCallbacks(long giveUpAtMs) {
+    if (loss == null) {
+      return;
+    }
+    for (Callback callback : callbacks) {
+      Threads.uninterruptibly(
+          () -> callback.ended().await(giveUpAtMs - Clock.nowMs(), TimeUnit.MILLISECONDS));
+    }
   }
 
   /** Stops the renewals. Returns false if that has happened before. */

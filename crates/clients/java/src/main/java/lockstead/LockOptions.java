@@ -3,7 +3,6 @@ package lockstead;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.ZoneId;
-import java.time.ZoneOffset;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -18,7 +17,8 @@ import org.jspecify.annotations.Nullable;
  */
 public final class LockOptions {
   private static final long TTL_MS_DEFAULT = 30_000;
-  private static final LockOptions DEFAULTS = new LockOptions(Map.of(), Map.of(), List.of(), 0, 0);
+  private static final LockOptions DEFAULTS =
+      new LockOptions(Map.of(), Map.of(), List.of(), 0, 0, false);
 
   /** The options that go into the request as they are, by their names in the HTTP API. */
   private final Map<String, Object> fields;
@@ -27,18 +27,21 @@ public final class LockOptions {
   private final List<String> also;
   private final long waitMs;
   private final long keepMs;
+  private final boolean outlastsClient;
 
   private LockOptions(
       Map<String, Object> fields,
       Map<String, String> labels,
       List<String> also,
       long waitMs,
-      long keepMs) {
+      long keepMs,
+      boolean outlastsClient) {
     this.fields = fields;
     this.labels = labels;
     this.also = also;
     this.waitMs = waitMs;
     this.keepMs = keepMs;
+    this.outlastsClient = outlastsClient;
   }
 
   /** One exclusive lock with a TTL of 30 s, and no wait. */
@@ -59,7 +62,7 @@ public final class LockOptions {
    * works.
    */
   public LockOptions waitUpTo(Duration wait) {
-    return new LockOptions(fields, labels, also, Clock.toMs("wait", wait), keepMs);
+    return new LockOptions(fields, labels, also, Clock.toMs("wait", wait), keepMs, outlastsClient);
   }
 
   /**
@@ -86,7 +89,7 @@ public final class LockOptions {
   public LockOptions label(String name, String value) {
     Map<String, String> changed = new HashMap<>(labels);
     changed.put(name, value);
-    return new LockOptions(fields, Map.copyOf(changed), also, waitMs, keepMs);
+    return new LockOptions(fields, Map.copyOf(changed), also, waitMs, keepMs, outlastsClient);
   }
 
   /** Holds the lock beside any number of other shared holders. */
@@ -106,7 +109,7 @@ public final class LockOptions {
 
   /** Further locks to take in the same step. You get all of them or none. */
   public LockOptions also(List<String> names) {
-    return new LockOptions(fields, labels, List.copyOf(names), waitMs, keepMs);
+    return new LockOptions(fields, labels, List.copyOf(names), waitMs, keepMs, outlastsClient);
   }
 
   /**
@@ -114,7 +117,8 @@ public final class LockOptions {
    * then stop waiting. A length that the cluster won't grant is refused before the work starts.
    */
   public LockOptions keep(Duration length) {
-    return new LockOptions(fields, labels, also, waitMs, Clock.toMs("keep", length));
+    return new LockOptions(
+        fields, labels, also, waitMs, Clock.toMs("keep", length), outlastsClient);
   }
 
   /**
@@ -126,11 +130,11 @@ public final class LockOptions {
   }
 
   /**
-   * The time zone of the schedule, such as Europe/Berlin. The default is the one that cron uses on
-   * this host.
+   * The time zone of the schedule, such as Europe/Berlin or GMT+8. The default is the one that cron
+   * uses on this host. If a timer of the JVM starts the job, pass {@code ZoneId.systemDefault()}.
    */
   public LockOptions zone(ZoneId zone) {
-    return with("zone", zone.equals(ZoneOffset.UTC) ? "UTC" : zone.getId());
+    return with("zone", Zones.nameOf(zone));
   }
 
   /** The time that picks the period of the schedule. The default is the time of the call. */
@@ -141,7 +145,15 @@ public final class LockOptions {
   private LockOptions with(String field, @Nullable Object value) {
     Map<String, Object> changed = new HashMap<>(fields);
     changed.compute(field, (name, old) -> value);
-    return new LockOptions(Map.copyOf(changed), labels, also, waitMs, keepMs);
+    return new LockOptions(Map.copyOf(changed), labels, also, waitMs, keepMs, outlastsClient);
+  }
+
+  LockOptions outlastingClient() {
+    return new LockOptions(fields, labels, also, waitMs, keepMs, true);
+  }
+
+  boolean outlastsClient() {
+    return outlastsClient;
   }
 
   Map<String, Object> fields() {

@@ -10,8 +10,8 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.Lock;
+import lockstead.internal.AdapterAccess;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -25,7 +25,24 @@ import org.jspecify.annotations.Nullable;
 public final class LocksteadClient implements AutoCloseable {
   private final Engine engine;
   private final Cluster cluster;
-  private final Map<String, FencedLock.Holding> holdings = new ConcurrentHashMap<>();
+  private final Holdings holdings = new Holdings();
+
+  static {
+    AdapterAccess.install(
+        new AdapterAccess() {
+          @Override
+          public LockOptions outlastingClient(LockOptions options) {
+            return options.outlastingClient();
+          }
+
+          @Override
+          public FencedLock candidate(
+              LocksteadClient client, String name, LockOptions options, Lock presence) {
+            return new FencedLock(
+                client.engine, client.holdings, name, options, new Candidate(name, presence));
+          }
+        });
+  }
 
   private LocksteadClient(Cluster cluster) {
     this.cluster = cluster;
@@ -70,7 +87,7 @@ public final class LocksteadClient implements AutoCloseable {
    * @throws IllegalArgumentException for any other option
    */
   public FencedLock reentrantLock(String name, LockOptions options) {
-    return new FencedLock(engine, holdings, name, options);
+    return new FencedLock(engine, holdings, name, options, null);
   }
 
   /**
@@ -112,7 +129,7 @@ public final class LocksteadClient implements AutoCloseable {
    */
   public void release(String name, String token) {
     Request release = Request.release(name, token, null);
-    Runnable send = () -> engine.release(release, Clock.nowMs() + cluster.timeoutMs);
+    Runnable send = () -> engine.release(release, new Call(cluster));
     Owners.revoke(token, () -> LateReleases.send(name, token, send));
   }
 
@@ -182,7 +199,7 @@ public final class LocksteadClient implements AutoCloseable {
     Claim.require(options.has("schedule"), "a job needs a schedule");
     Map<String, Object> body = new HashMap<>(options.fields());
     body.keySet().retainAll(Set.of("schedule", "zone"));
-    body.putAll(options.has("zone") ? Map.of() : Host.zone());
+    body.putAll(Zones.defaultFor(name, options));
     body.put("name", Objects.requireNonNull(name));
     if (overdueAfter != null) {
       body.put("overdue_after_ms", Clock.toPositiveMs("overdueAfter", overdueAfter));
@@ -215,6 +232,10 @@ public final class LocksteadClient implements AutoCloseable {
    *
    * <p>Close the guards first. One that is still open is lost, and its lock is left to expire,
    * because its work may still run. This waits for {@code onLost} callbacks for up to 5 s.
+   *
+   * <p>Spring may close the client while its tasks still run. So a lock from the ShedLock provider
+   * or the lock registry is renewed until it is unlocked, unless it is that of an election. The
+   * threads then end with the last such lock.
    */
   @Override
   public void close() {

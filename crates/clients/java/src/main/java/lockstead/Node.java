@@ -3,7 +3,6 @@ package lockstead;
 import java.net.InetAddress;
 import java.net.URI;
 import java.net.URISyntaxException;
-import java.net.UnknownHostException;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -19,7 +18,8 @@ final class Node {
 
   final URI uri;
   final String url;
-  final boolean hasHostName;
+  final String pathPrefix;
+  final HostName host;
 
   /** Other nodes are asked first until then. */
   volatile long troubledUntilMs;
@@ -30,15 +30,14 @@ final class Node {
   /** Its last response came from another cluster. */
   volatile boolean isForeign;
 
-  /** The further addresses of its host name. HttpClient only tries the first. */
+  /** The further addresses of its host name. Its own connections go to the first. */
   volatile List<Node> alternatives = List.of();
 
   private Node(String url) throws URISyntaxException {
     this.url = url;
     uri = new URI(url);
-    hasHostName =
-        !uri.getHost().startsWith("[")
-            && !uri.getHost().chars().allMatch(c -> c == '.' || Character.isDigit(c));
+    pathPrefix = new URI(uri.toASCIIString()).getRawPath();
+    host = new HostName(uri.getHost());
   }
 
   /** Reads a list of endpoints. No error shows one, because it may contain a password. */
@@ -98,6 +97,18 @@ final class Node {
     return url.startsWith("https:");
   }
 
+  int port() {
+    return uri.getPort() >= 0 ? uri.getPort() : defaultPort();
+  }
+
+  String hostHeader() {
+    return port() == defaultPort() ? uri.getHost() : uri.getRawAuthority();
+  }
+
+  private int defaultPort() {
+    return isHttps() ? 443 : 80;
+  }
+
   boolean isTroubled() {
     return troubledUntilMs > Clock.nowMs();
   }
@@ -106,23 +117,18 @@ final class Node {
     troubledUntilMs = Clock.nowMs() + TROUBLE_MS;
   }
 
-  /** Updates the alternatives. It blocks. */
-  void resolve() {
-    try {
-      List<Node> found = new ArrayList<>();
-      InetAddress[] addresses = InetAddress.getAllByName(uri.getHost());
-      for (int i = 1; i < addresses.length; i++) {
-        String ip = addresses[i].getHostAddress();
-        String other = urlOf(uri.getScheme(), ip.contains(":") ? "[" + ip + "]" : ip, uri);
-        alternatives.stream()
-            .filter(node -> node.url.equals(other))
-            .findAny()
-            .or(() -> parse(other))
-            .ifPresent(found::add);
-      }
-      alternatives = List.copyOf(found);
-    } catch (UnknownHostException e) {
-      Log.debug("can't resolve " + url + ", so its known addresses stay");
+  void updateAlternatives() {
+    List<Node> found = new ArrayList<>();
+    List<InetAddress> addresses = host.addresses();
+    for (int i = 1; i < addresses.size(); i++) {
+      String ip = addresses.get(i).getHostAddress();
+      String other = urlOf(uri.getScheme(), ip.contains(":") ? "[" + ip + "]" : ip, uri);
+      alternatives.stream()
+          .filter(node -> node.url.equals(other))
+          .findAny()
+          .or(() -> parse(other))
+          .ifPresent(found::add);
     }
+    alternatives = List.copyOf(found);
   }
 }

@@ -4,17 +4,19 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import java.util.ArrayDeque;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.IdentityHashMap;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.concurrent.locks.LockSupport;
 
 /**
  * The thread that renews all locks of a client, and notices when one expires.
@@ -24,6 +26,8 @@ import java.util.concurrent.locks.LockSupport;
  *       the state of renewals.
  *   <li>A lease whose renewal is silent becomes due again. The first request stays open.
  *   <li>After a batch has failed or was silent, that node gets single renewals for a while.
+ *   <li>No error ends it, not even a full heap. It keeps a lost lease until its callbacks have
+ *       started.
  * </ol>
  */
 final class Renewer {
@@ -41,10 +45,16 @@ final class Renewer {
 
   private final Cluster cluster;
   private final Set<Lease> leases = ConcurrentHashMap.newKeySet();
+  private final List<Lease> untold = new ArrayList<>();
   private final BlockingQueue<Runnable> tasks = new LinkedBlockingQueue<>();
-  private final List<Flight> open = new ArrayList<>();
+  private final Set<Flight> open = Collections.newSetFromMap(new IdentityHashMap<>());
   private final Map<Node, Long> batchesPausedUntilMs = new HashMap<>();
-  private final AtomicBoolean isStarted = new AtomicBoolean();
+
+  /** All requests that have not ended, also the silent ones. */
+  private final IdentityHashMap<Flight, Exchange> exchanges = new IdentityHashMap<>();
+
+  private boolean isStarted;
+  private volatile boolean isStopped;
   private volatile long wakeAtMs = Long.MAX_VALUE;
   private long nextTrialAtMs;
   private long nextWarningAtMs;
@@ -62,13 +72,18 @@ final class Renewer {
 
   void add(Lease lease) {
     long renewAtMs = lease.renewAtMs;
+    start();
     leases.add(lease);
-    if (cluster.isClosed()) {
-      close();
-    } else if (isStarted.compareAndSet(false, true)) {
-      cluster.threads.make("renewer", this::run).start();
-    } else if (renewAtMs < wakeAtMs) {
+    if (renewAtMs < wakeAtMs) {
       tasks.add(() -> {});
+    }
+  }
+
+  /** If no thread can be made, the caller gets the error, and the next one tries again. */
+  private synchronized void start() {
+    if (!isStarted) {
+      cluster.threads.make("renewer", this::run).start();
+      isStarted = true;
     }
   }
 
@@ -80,15 +95,24 @@ final class Renewer {
     return leases.stream().filter(lease -> lease.taker.equals(taker) && lease.isHeld()).toList();
   }
 
-  /** Call it once the cluster is closed. */
-  void close() {
-    leases.forEach(lease -> lease.lose(LostReason.EXPIRED, "its client was closed"));
+  List<Lease> leases() {
+    return List.copyOf(leases);
+  }
+
+  void stop() {
+    isStopped = true;
     tasks.add(() -> {});
   }
 
   private void run() {
-    while (!cluster.isClosed()) {
+    Throwable unreported = null;
+    boolean hasJustFailed = false;
+    while (!isStopped) {
       try {
+        if (hasJustFailed) {
+          hasJustFailed = false;
+          Thread.sleep(LOOK_MS);
+        }
         wakeAtMs = Long.MAX_VALUE; // A lease that is added during the step may be missed by it.
         wakeAtMs = step(Clock.nowMs());
         for (Runnable task = tasks.poll(wakeAtMs - Clock.nowMs(), MILLISECONDS);
@@ -96,27 +120,32 @@ final class Renewer {
             task = tasks.poll()) {
           task.run();
         }
-      } catch (InterruptedException | RuntimeException | OutOfMemoryError e) {
-        // Without this thread all locks would be lost, and nobody would be told.
-        Log.warn("the renewer goes on after an error", e);
-        LockSupport.parkNanos(MILLISECONDS.toNanos(LOOK_MS));
+        if (unreported != null) {
+          Log.warn("the renewer goes on after an error", unreported);
+          unreported = null;
+        }
+      } catch (Throwable e) {
+        // This block calls nothing. With a full heap, any call could throw again.
+        unreported = e;
+        hasJustFailed = true;
       }
     }
   }
 
   /** Sends what is due, and returns when to look again. */
   private long step(long nowMs) {
+    dropEnded();
+    exchanges.values().removeIf(exchange -> exchange.endAfter(Transport.RESPONSE_MS_MAX));
     for (Flight flight : List.copyOf(open)) {
       if (flight.silentAtMs() <= nowMs) {
         open.remove(flight);
-        flight.node().noteTrouble();
+        Optional.ofNullable(exchanges.get(flight)).ifPresent(Exchange::noteSilence);
         pauseBatchesAfter(flight);
         flight
             .leases()
             .forEach(lease -> noteTrouble(lease, flight.node().url + ": no response yet"));
       }
     }
-    leases.removeIf(lease -> !lease.isHeld());
     if (open.size() < OPEN_MAX && leases.stream().anyMatch(lease -> lease.renewAtMs <= nowMs)) {
       // Those that are nearly due come along, so that they share requests from now on.
       sendAll(
@@ -138,6 +167,17 @@ final class Renewer {
                   : lease.deadlineMs());
     }
     return open.stream().mapToLong(Flight::silentAtMs).reduce(nextMs, Math::min);
+  }
+
+  private void dropEnded() {
+    for (Iterator<Lease> each = leases.iterator(); each.hasNext(); ) {
+      Lease lease = each.next();
+      if (!lease.isHeld()) {
+        untold.add(lease);
+        each.remove();
+      }
+    }
+    untold.removeIf(Lease::startCallbacks);
   }
 
   private void sendAll(Queue<Lease> due, long nowMs) {
@@ -187,9 +227,9 @@ final class Renewer {
               json -> json.list("answers", Json.class).size() == renewals.size());
     }
     open.add(flight);
-    cluster
-        .send(flight.node(), request, Transport.RESPONSE_MS_MAX)
-        .thenAccept(reply -> tasks.add(() -> receive(flight, reply)));
+    Exchange exchange = cluster.send(flight.node(), request);
+    exchanges.put(flight, exchange);
+    exchange.reply.thenAccept(reply -> tasks.add(() -> receive(flight, reply)));
   }
 
   private void receive(Flight flight, Reply reply) {
@@ -281,9 +321,11 @@ final class Renewer {
     }
   }
 
-  private static void checkAbandoned(Lease lease) {
+  private void checkAbandoned(Lease lease) {
     if (lease.endsWithTaker && !lease.taker.isAlive()) {
       lease.lose(LostReason.EXPIRED, "its thread has ended without unlocking it");
+    } else if (lease.guard == null && cluster.isClosed()) {
+      lease.lose(LostReason.EXPIRED, "its client was closed, and nothing can unlock it");
     } else if (lease.guard != null && lease.guard.refersTo(null) && lease.isHeld()) {
       lease.guard = null;
       Log.warn(

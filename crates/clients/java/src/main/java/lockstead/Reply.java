@@ -22,6 +22,10 @@ record Reply(Node node, long sentMs, Kind kind, Json body, String message) {
     BUSY,
     /** There was no connection, so nothing was sent. */
     UNREACHABLE,
+    /**
+     * This process lacks file descriptors, so nothing was sent. That says nothing about the node.
+     */
+    STARVED,
     /** The scheme or the certificate is wrong, so nothing was sent. */
     MISCONFIGURED,
     /** Something else than a node has responded. The request may have taken effect. */

@@ -10,11 +10,31 @@ import org.jspecify.annotations.Nullable;
 /**
  * A request of the HTTP API.
  *
- * @param body empty for a GET
+ * @param body empty for a GET; a {@code LongSupplier} in it is read when the request is sent
  * @param isWhole whether a success has the fields that its caller needs; if not, it is no response
  */
-record Request(String path, Map<String, ?> body, Predicate<Json> isWhole) {
+record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank rank) {
   static final Request LIVEZ = get("/livez", json -> true);
+
+  /**
+   * The claim of a request to the last file descriptors. A crowd is a client's many open acquires.
+   */
+  enum Rank {
+    USUAL(0),
+    ACQUIRE_IN_CROWD(8),
+    WAITER_IN_CROWD(32);
+
+    /** How many it leaves to other requests, and to the program. */
+    final int sparedDescriptors;
+
+    Rank(int sparedDescriptors) {
+      this.sparedDescriptors = sparedDescriptors;
+    }
+  }
+
+  Request(String path, Map<String, ?> body, Predicate<Json> isWhole) {
+    this(path, body, isWhole, Rank.USUAL);
+  }
 
   /** The query has names and values in turn. */
   static Request get(String path, Predicate<Json> isWhole, String... query) {
@@ -26,7 +46,7 @@ record Request(String path, Map<String, ?> body, Predicate<Json> isWhole) {
     return new Request(target.toString(), Map.of(), isWhole);
   }
 
-  static Request acquire(Map<String, ?> body) {
+  static Request acquire(Map<String, ?> body, Rank rank) {
     return new Request(
         "/v1/locks/acquire",
         body,
@@ -34,7 +54,8 @@ record Request(String path, Map<String, ?> body, Predicate<Json> isWhole) {
             isLease(json)
                 && json.number("fence") > 0
                 && !json.string("token").isEmpty()
-                && json.has("name"));
+                && json.has("name"),
+        rank);
   }
 
   /** With a TTL of 0, the lock keeps the one that it has. */

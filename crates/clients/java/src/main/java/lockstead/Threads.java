@@ -20,7 +20,7 @@ import org.jspecify.annotations.Nullable;
 /** The threads of one client. All are daemons, so none keeps the JVM from exiting. */
 final class Threads {
   private static final long IDLE_SECONDS = 10;
-  private static final long CLOSE_MS_MAX = 5_000;
+  static final long CLOSE_MS_MAX = 5_000;
 
   private final @Nullable ThreadGroup group = Thread.currentThread().getThreadGroup();
   private final Set<Thread> made = ConcurrentHashMap.newKeySet();

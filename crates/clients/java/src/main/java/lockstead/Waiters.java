@@ -1,5 +1,6 @@
 package lockstead;
 
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
@@ -11,14 +12,10 @@ import org.jspecify.annotations.Nullable;
  */
 final class Waiters {
   private static final int AT_NODES_MAX = 128;
+  private static final long BORROW_MS_MAX = 1_000;
 
-  private final Map<Key, Line> lines = new ConcurrentHashMap<>();
-
-  /**
-   * The terms have the owner, so a nested acquire never queues behind callers that wait for its
-   * lock.
-   */
-  private record Key(Claim.Terms terms, boolean isPool, boolean keeps, @Nullable Object schedule) {}
+  private final Map<List<?>, Line> lines = new ConcurrentHashMap<>();
+  private long borrowedUntilMs;
 
   private record Line(Places turns, int callers) {
     /** Null once the last caller has left. */
@@ -28,15 +25,37 @@ final class Waiters {
   }
 
   /**
+   * Whether a waiter that gets no file descriptor may ask briefly on an ordinary connection. Its
+   * lock could otherwise lie free for ever. One waiter does so at a time, or one per second while
+   * no response comes.
+   */
+  synchronized boolean mayBorrow() {
+    if (Clock.nowMs() < borrowedUntilMs) {
+      return false;
+    }
+    borrowedUntilMs = Clock.nowMs() + BORROW_MS_MAX;
+    return true;
+  }
+
+  synchronized void endBorrowing() {
+    borrowedUntilMs = 0;
+  }
+
+  /**
    * Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock
    * is held.
    */
   Reply run(Claim claim, long waitUntilMs, Threads.Blocking<Reply> acquire)
       throws InterruptedException {
     LockOptions options = claim.options();
-    Key key =
-        new Key(
-            claim.terms(), claim.isPool(), options.keepMs() > 0, options.fields().get("schedule"));
+    // The terms have the owner, so a nested acquire never queues behind callers that wait for its
+    // lock.
+    List<?> key =
+        List.of(
+            claim.terms(),
+            claim.isPool(),
+            options.keepMs() > 0,
+            options.fields().getOrDefault("schedule", ""));
     Line line =
         lines.compute(
             key, (any, old) -> old == null ? new Line(new Places(AT_NODES_MAX), 1) : old.plus(1));

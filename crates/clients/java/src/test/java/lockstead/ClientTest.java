@@ -42,9 +42,7 @@ class ClientTest extends ClusterTest {
 
     assertEquals(
         List.of(),
-        threadsSince(before)
-            .filter(thread -> thread.getName().matches("(lockstead|HttpClient)-.*"))
-            .toList());
+        threadsSince(before).filter(thread -> thread.getName().startsWith("lockstead-")).toList());
     calls.forEach(call -> assertInstanceOf(IllegalStateException.class, call.failure()));
     assertEquals(LostReason.EXPIRED, lost.getNow(null));
     awaitState(state -> state.waiters().isEmpty());
@@ -53,6 +51,23 @@ class ClientTest extends ClusterTest {
 
   private static Stream<Thread> threadsSince(Set<Thread> before) {
     return Thread.getAllStackTraces().keySet().stream().filter(thread -> !before.contains(thread));
+  }
+
+  @Test
+  void theClientGoesOnAfterItsIoThreadHasDied() throws Exception {
+    Set<Thread> before = Thread.getAllStackTraces().keySet();
+    try (LocksteadClient hit = LocksteadClient.create()) {
+      Guard guard = hit.lock(name, NO_WAIT);
+      Thread io =
+          threadsSince(before)
+              .filter(thread -> thread.getName().equals("lockstead-io"))
+              .findAny()
+              .orElseThrow();
+      io.interrupt();
+      io.join();
+      guard.close();
+      assertEquals(List.of(), hit.get(name).holders());
+    }
   }
 
   @Test

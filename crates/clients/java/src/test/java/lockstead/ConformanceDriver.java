@@ -9,6 +9,7 @@ import java.io.InputStreamReader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.security.Security;
 import java.time.DateTimeException;
 import java.time.Duration;
 import java.time.Instant;
@@ -44,6 +45,8 @@ final class ConformanceDriver {
   private Watch watch;
 
   public static void main(String[] arguments) throws Exception {
+    // The JVM's own cache would hide the first 30 s of a DNS outage, or of a move.
+    Security.setProperty("networkaddress.cache.ttl", "0");
     String systemCa = System.getenv("SSL_CERT_FILE");
     if (systemCa != null
         && System.getenv("LOCKSTEAD_KEY") != null) { // The JVM doesn't read this variable.

@@ -99,15 +99,54 @@ class FencedLockTest extends ClusterTest {
     breakLock(name, lock.fence());
     lost.await();
 
-    assertFalse(lock.isHeldByCurrentThread());
     assertThrows(NotHolderException.class, lock::fence);
     assertThrows(NotHolderException.class, lock::lock);
-    assertFalse(Background.start(lock::tryLock).task().get());
+    assertFalse(Background.start(() -> lock.tryLock(2_500, MILLISECONDS)).task().get());
     assertEquals(List.of(), client.get(name).holders());
     lock.unlock();
     assertThrows(NotHolderException.class, lock::unlock);
     assertTrue(lock.tryLock());
     lock.unlock();
+  }
+
+  private FencedLock lostLock() throws InterruptedException {
+    FencedLock lock = client.reentrantLock(name, SHORT_TTL);
+    lock.lock();
+    CountDownLatch lost = new CountDownLatch(1);
+    lock.onLost(loss -> lost.countDown());
+    breakLock(name, lock.fence());
+    lost.await();
+    return client.reentrantLock(name);
+  }
+
+  @Test
+  void aThreadThatWasToldOfItsLossLocksAfreshAndStillHasItsOldUnlock() throws Exception {
+    FencedLock lock = lostLock();
+    assertFalse(lock.isHeldByCurrentThread());
+    assertTrue(lock.tryLock());
+    assertTrue(lock.isHeldByCurrentThread());
+    assertEquals(lock.fence(), client.get(name).holders().get(0).fence());
+    lock.unlock();
+    assertEquals(List.of(), client.get(name).holders());
+    assertFalse(lock.isHeldByCurrentThread());
+    assertThrows(NotHolderException.class, lock::unlock);
+    assertThrows(IllegalMonitorStateException.class, lock::unlock);
+  }
+
+  @Test
+  void aThreadThatWasToldOfItsLossGetsTimeToStopAndNeverUnlocksItsSuccessor() throws Exception {
+    FencedLock lock = lostLock();
+    long beforeNs = System.nanoTime();
+    assertFalse(lock.isHeldByCurrentThread());
+    ExecutorService successor = Executors.newSingleThreadExecutor();
+    assertTrue(successor.submit(() -> lock.tryLock(2_100, MILLISECONDS)).get());
+    assertTrue(System.nanoTime() - beforeNs > 1.9e9);
+
+    assertThrows(NotHolderException.class, lock::unlock);
+    assertFalse(lock.tryLock());
+    assertTrue(successor.submit(lock::isHeldByCurrentThread).get());
+    successor.submit(lock::unlock).get();
+    successor.shutdown();
   }
 
   @Test

@@ -20,6 +20,7 @@ import lockstead.LockOptions;
 import lockstead.LocksteadClient;
 import lockstead.LocksteadException;
 import lockstead.NotHolderException;
+import lockstead.internal.AdapterAccess;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
@@ -62,7 +63,7 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
   public LocksteadLockProvider(LocksteadClient client, String prefix, Duration ttl) {
     this.client = Objects.requireNonNull(client);
     this.prefix = Objects.requireNonNull(prefix);
-    options = LockOptions.defaults().ttl(ttl);
+    options = AdapterAccess.get().outlastingClient(LockOptions.defaults().ttl(ttl));
     timer.setRemoveOnCancelPolicy(true);
     timer.setKeepAliveTime(IDLE_SECONDS, SECONDS);
     timer.allowCoreThreadTimeOut(true);
@@ -103,8 +104,8 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
 
   /**
    * Waits for up to 5 s to release the locks whose {@code lockAtLeastFor} is nearly over. The
-   * others expire, up to one TTL late. Call it before you close the client, as Spring does with
-   * beans.
+   * others expire, up to one TTL late. A task that still runs keeps its lock, also after the client
+   * is closed.
    */
   @Override
   public void close() {

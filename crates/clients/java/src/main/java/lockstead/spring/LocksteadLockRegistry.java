@@ -10,6 +10,7 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
 import lockstead.FencedLock;
 import lockstead.LockOptions;
 import lockstead.LocksteadClient;
+import lockstead.internal.AdapterAccess;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 import org.springframework.integration.support.locks.LockRegistry;
@@ -77,10 +78,10 @@ public final class LocksteadLockRegistry implements LockRegistry, DisposableBean
   public Lock obtain(Object key) {
     String name = prefix + text(key);
     if (!isAskedByInitiator()) {
-      return client.reentrantLock(name, options);
+      return client.reentrantLock(name, AdapterAccess.get().outlastingClient(options));
     }
-    FencedLock lock = client.reentrantLock(name, options.label("standby", "true"));
-    return new CandidateLock(lock, name, candidates.readLock());
+    return AdapterAccess.get()
+        .candidate(client, name, options.label("standby", "true"), candidates.readLock());
   }
 
   /**

@@ -1,6 +1,7 @@
 package lockstead.shedlock;
 
 import static java.time.Duration.ZERO;
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -12,12 +13,17 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import lockstead.AdapterTest;
+import lockstead.Event;
+import lockstead.Guard;
 import lockstead.Hold;
 import lockstead.LockOptions;
 import lockstead.LocksteadClient;
 import lockstead.NotHolderException;
 import lockstead.UnavailableException;
+import lockstead.WatchOptions;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.support.LockException;
@@ -74,6 +80,37 @@ class LockProviderTest extends AdapterTest {
     provider.lock(task(HOUR, Duration.ofMillis(500))).orElseThrow().unlock();
     provider.close();
     assertEquals(List.of(), holders());
+  }
+
+  @Test
+  void aRunningTaskOutlastsItsProviderAndClientButAPlainGuardDoesNot() throws Exception {
+    Set<Thread> before = Thread.getAllStackTraces().keySet();
+    LocksteadClient closing = LocksteadClient.create();
+    var locks = new LocksteadLockProvider(closing, PREFIX, Duration.ofSeconds(4));
+    SimpleLock lock = locks.lock(task(HOUR, HOUR)).orElseThrow();
+    Guard plain = closing.lock(PREFIX + key + "/plain", LockOptions.defaults());
+    List<Thread> started =
+        Thread.getAllStackTraces().keySet().stream()
+            .filter(thread -> thread.getName().startsWith("lockstead-") && !before.contains(thread))
+            .toList();
+    CompletableFuture<List<Hold>> told = new CompletableFuture<>();
+    plain.onLost(loss -> told.complete(assertDoesNotThrow(this::holders)));
+    locks.close();
+    closing.close();
+
+    assertTrue(told.isDone(), "close waits for the callback");
+    assertThrows(NotHolderException.class, plain::close);
+    assertThrows(IllegalStateException.class, () -> closing.get(key));
+    try (var watch = client.watch(PREFIX + key, WatchOptions.defaults().renewals())) {
+      assertEquals(Event.Type.STATE, watch.next().type());
+      assertEquals(Event.Type.RENEWED, watch.next().type());
+    }
+    lock.unlock();
+    assertKeptForAnHour();
+    for (Thread thread : started) {
+      assertTrue(thread.isDaemon());
+      thread.join();
+    }
   }
 
   @Test

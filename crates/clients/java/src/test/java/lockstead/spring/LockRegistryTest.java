@@ -2,7 +2,9 @@ package lockstead.spring;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.time.Duration;
 import java.util.ArrayList;
@@ -11,6 +13,7 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.LockSupport;
 import java.util.stream.Stream;
 import lockstead.AdapterTest;
 import lockstead.FencedLock;
@@ -117,6 +120,91 @@ class LockRegistryTest extends AdapterTest {
     initiators.get(0).stop();
     assertEquals("revoked", member.events.take());
     assertEquals(List.of(), holders());
+  }
+
+  @Test
+  void aLossInterruptsOnGrantedButNotOnRevoked() throws Exception {
+    Member member =
+        new Member() {
+          @Override
+          public void onGranted(Context context) {
+            super.onGranted(context);
+            while (!Thread.currentThread().isInterrupted()) {
+              LockSupport.park();
+            }
+          }
+
+          @Override
+          public void onRevoked(Context context) {
+            events.add(Thread.currentThread().isInterrupted() ? "interrupted" : "revoked");
+          }
+        };
+    start(
+        LocksteadLockRegistry.create(client, PREFIX, LockOptions.defaults().ttl(SHORT_TTL)),
+        member,
+        HOUR.toMillis());
+    assertEquals("granted", member.events.take());
+    breakLock();
+    assertEquals("revoked", member.events.take());
+    assertEquals("granted", member.events.take());
+  }
+
+  @Test
+  void aLeaderThatSeesItsLossAndSwallowsTheInterruptIsStillRevoked() throws Exception {
+    Member member =
+        new Member() {
+          @Override
+          public void onGranted(Context context) {
+            super.onGranted(context);
+            while (!Thread.interrupted()) {
+              LockSupport.park();
+            }
+            events.add("held: " + ((FencedLock) registry.obtain(key)).isHeldByCurrentThread());
+          }
+        };
+    start(
+        LocksteadLockRegistry.create(client, PREFIX, LockOptions.defaults().ttl(SHORT_TTL)),
+        member,
+        HOUR.toMillis());
+    assertEquals("granted", member.events.take());
+    breakLock();
+    assertEquals("held: false", member.events.take());
+    assertEquals("revoked", member.events.take());
+  }
+
+  @Test
+  void aWrapperCanCastACandidatesLockAndTakeItInEveryWay() throws Exception {
+    Member member = new Member();
+    LockRegistry<Lock> wrapper =
+        role -> {
+          FencedLock lock = (FencedLock) registry.obtain(role);
+          lock.lock();
+          assertTrue(lock.tryLock());
+          lock.unlock();
+          lock.unlock();
+          return lock;
+        };
+    start(wrapper, member, HOUR.toMillis());
+    assertEquals("granted", member.events.take());
+  }
+
+  @Test
+  void theLocksOfOneKeyAreEqual() {
+    assertEquals(registry.obtain(key), registry.obtain(key));
+    assertEquals(registry.obtain(key).hashCode(), registry.obtain(key).hashCode());
+    assertNotEquals(registry.obtain(key), registry.obtain("another"));
+  }
+
+  @Test
+  void aLockOutlastsTheCloseOfItsClientUntilItIsUnlocked() throws Exception {
+    LocksteadClient closing = LocksteadClient.create();
+    FencedLock lock = (FencedLock) LocksteadLockRegistry.create(closing, PREFIX).obtain(key);
+    lock.lock();
+    closing.close();
+    assertTrue(lock.isHeldByCurrentThread());
+    lock.unlock();
+    assertEquals(List.of(), holders());
+    assertThrows(IllegalStateException.class, lock::lock);
   }
 
   @Test
