@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 from tests.support.cluster import Cluster
+from tests.support.maven import build_client
 from tests.support.ports import free_port
 
 # Little compiling, no threads for the collector, and no files in /tmp. The JVM's own warnings would go to stdout.
@@ -33,11 +34,7 @@ TRAINING = [
 def build(client: Path, binary: Path, folder: Path) -> list[str | Path]:
     """Returns the driver's command. It runs the jar that users get."""
     project, jar, archive = folder / "java-client", folder / "java-driver.jar", folder / "java-driver.jsa"
-    shutil.copytree(client, project, ignore=shutil.ignore_patterns("target"))
-    skips = "-Dmaven.test.skip", "-Dmaven.javadoc.skip", "-Dmaven.source.skip"
-    quick = {"MAVEN_OPTS": "-XX:TieredStopAtLevel=1", **os.environ}
-    subprocess.run(["mvn", "--batch-mode", "--quiet", *skips, "package"], cwd=project, env=quick, check=True)
-    shutil.copy(next(project.glob("target/lockstead-*.jar")), jar)
+    shutil.copy(build_client(client, project), jar)
     source = "src/test/java/lockstead/ConformanceDriver.java"
     # JSpecify is not on the class path, which also shows that the client runs without it.
     subprocess.run(["javac", "-nowarn", "--class-path", jar, "-d", "driver", source], cwd=project, check=True)

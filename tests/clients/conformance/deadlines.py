@@ -4,7 +4,7 @@ import time
 from urllib.parse import urlsplit
 
 from tests.clients.conformance.overload import BURSTING, asked_for, needs_many_callers, paused_link
-from tests.clients.conformance.registry import case, needs_a_lasting_client, needs_its_own_connections
+from tests.clients.conformance.registry import case, needs_a_lasting_client
 from tests.support.expect import FENCE, between, eventually, expect
 from tests.support.link import Hole
 from tests.support.messages import Request
@@ -15,12 +15,12 @@ DEADLINE = 0.8
 LONG_PAUSE = 5.5
 
 
-def client_of_a_leader(t):
+def client_of_a_leader(t, **settings):
     """The client prefers the first link. The other one names no leader."""
     leader = t.link()
     leader.leader = leader.url
     other = t.link()
-    client = t.client(f"{leader.url},{other.url}")
+    client = t.client(f"{leader.url},{other.url}", **settings)
     eventually("the client knows the leader", lambda: client("get", name=t.lock()) and len(leader.requests) > 2)
     return client, leader, other
 
@@ -72,7 +72,6 @@ def a_node_that_a_caller_has_left_is_not_banned(t):
 
 @case
 @needs_many_callers
-@needs_its_own_connections
 def a_pool_of_dead_connections_costs_no_lock_and_few_calls(t):
     link = t.link()
     client = t.client(link.url, timeout=60)

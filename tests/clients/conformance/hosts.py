@@ -7,10 +7,12 @@ import time
 import pytest
 
 from tests.clients.conformance.answers import ACQUIRE
+from tests.clients.conformance.deadlines import client_of_a_leader
 from tests.clients.conformance.names import Disguise
 from tests.clients.conformance.overload import BURSTING, asked_for, needs_many_callers, paused_link
-from tests.clients.conformance.registry import case, needs_its_own_connections, not_for
+from tests.clients.conformance.registry import case, not_for
 from tests.support.expect import FENCE, above, between, eventually, expect
+from tests.support.messages import Request
 
 # So many callers of one client may wait for one lock at the nodes.
 WAITERS_MAX = 128
@@ -116,7 +118,6 @@ def a_waiter_that_never_had_its_turn_is_refused_only_by_a_node(t):
 
 @case
 @needs_many_callers
-@needs_its_own_connections
 @with_a_crowd
 def waiters_leave_file_descriptors_to_renewals_and_to_their_program(t):
     limit = 160
@@ -138,4 +139,19 @@ def waiters_leave_file_descriptors_to_renewals_and_to_their_program(t):
     eventually("files can be opened", lambda: len(os.listdir(f"/proc/{client.process.pid}/fd")) < limit - 10)
     for lock in held:
         t.cluster.release(lock)
+    expect(client("join"), done=limit + 10)
+
+
+@case
+@needs_many_callers
+def acquires_at_a_node_that_hangs_leave_file_descriptors_for_a_failover(t):
+    limit = 48
+    t.command = ["prlimit", f"--nofile={limit}", *t.command]
+    client, leader, _ = client_of_a_leader(t, timeout=120)
+    with BURSTING:
+        expect(client("lock", name=t.lock(), ttl=16), fence=FENCE)
+        leader.rule = Request.never_answer
+        client("burst", prefix=f"{t.lock()}/", count=limit + 10, background=True)
+    expect(client("lost", name=t.lock(), within=16), lost=False)
+    leader.close()
     expect(client("join"), done=limit + 10)

@@ -6,7 +6,7 @@ import subprocess
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
-from tests.clients.conformance.registry import case, needs_its_own_connections, not_for
+from tests.clients.conformance.registry import case, not_for
 from tests.clients.conformance.watch import expect_state, needs_a_driver
 from tests.support.expect import FENCE, TOKEN, expect
 from tests.support.link import Hole, Tunnel
@@ -77,7 +77,6 @@ def a_name_leads_past_several_dead_addresses(t):
 
 @case
 @needs_a_driver
-@needs_its_own_connections
 @not_for("php", "php-sockets", because="PHP can't look a name up in the background")
 def a_guard_fails_over_to_a_node_that_it_has_never_used_while_dns_is_silent(t):
     tunnels = {name: t.open(Disguise, t.cluster.nodes[0]) for name in ("alocks.test", "blocks.test")}
@@ -95,7 +94,6 @@ def a_guard_fails_over_to_a_node_that_it_has_never_used_while_dns_is_silent(t):
 
 @case
 @needs_a_driver
-@needs_its_own_connections
 @not_for("php", because="curl keeps an address for a minute")
 def a_name_that_has_moved_is_found_at_its_new_address(t):
     old = t.open(Disguise, t.cluster.nodes[0], ADDRESSES[0])

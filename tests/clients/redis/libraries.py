@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from tests.support.tools import PYTEST, Debian, Fetched, Npm, Pypi, call
+from tests.support.maven import MavenProfile
+from tests.support.tools import PYTEST, Debian, Npm, Pypi, call
 
 HERE = Path(__file__).parent
 
@@ -22,22 +23,8 @@ class WithOwnTests(Pypi):
         call("tar", "--extract", "--file", source, "--strip-components=1", *only_tests, folder=folder)
 
 
-class Jars(Fetched):
-    """The libraries of one profile in pom.xml."""
-
+class Jars(MavenProfile):
     POM = HERE / "java/pom.xml"
-
-    def version(self) -> object:
-        return self.packages, self.POM.read_text()
-
-    def fetch(self, folder: Path) -> None:
-        [profile] = self.packages
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
-        options = "--batch-mode", "--quiet", "--file", self.POM, "--activate-profiles", profile
-        call("mvn", *options, goal, f"-DoutputDirectory={folder}")
-
-    def provide(self) -> dict[str, str]:
-        return {"CLASSPATH": f"{self.folder}/*"}
 
 
 REDIS_PY = WithOwnTests("redis==8.2.1", "pytest-asyncio==1.5.0", "pytest-rerunfailures==16.7")

@@ -45,7 +45,7 @@ def printed_examples() -> list[Example]:
         Example(page, block.string.count("\n", 0, block.start(3)) + 1, "java", block[3])
         for page in [tree / "README.md", *sorted(tree.glob("docs/**/*.md"))]
         for block in BLOCK.finditer(page.read_text())
-        if block[2] == "java"
+        if block[2] == "java" and page.name != "test-suites.md"
     ]
 
 

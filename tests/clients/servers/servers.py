@@ -8,16 +8,18 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
+from tests.clients.jvm.frameworks import JVM, SPRING_BOOT
 from tests.support.commands import run
 from tests.support.expect import PATIENCE
+from tests.support.maven import build_client
 from tests.support.ports import LOOPBACK, free_port
 from tests.support.product import under_test
 from tests.support.real_redis import REDIS_TOOLS
-from tests.support.tools import GO, NODE, PHP, RUBY, Debian, Pypi, Unpacked
+from tests.support.tools import GO, JAVA, NODE, PHP, RUBY, Debian, Pypi, Unpacked
 
 APPS = Path(__file__).parent / "apps"
 TOOLS = (
-    *(GO, NODE, PHP, RUBY, REDIS_TOOLS),
+    *(GO, JAVA, NODE, PHP, RUBY, REDIS_TOOLS, SPRING_BOOT),
     Debian("puma", "cgi-fcgi=libfcgi-bin"),
     Unpacked("php8.2-fpm"),
     Pypi("gunicorn==23.0.0", "gevent==26.9.0", "uvicorn==0.38.0", "uvloop==0.22.1", "celery[redis]==5.5.3"),
@@ -35,6 +37,8 @@ pm.max_children = 4
 
 class Server:
     """It runs in a `with` block. `{port}` in its command is its port. Without a signal for a reload, it is restarted."""
+
+    exit_code = 0
 
     def __init__(self, name, command, reloads_at=None, port=None):
         self.name = name
@@ -57,7 +61,7 @@ class Server:
             self.process.send_signal(self.reloads_at)
         else:
             self.process.terminate()
-            assert self.process.wait(PATIENCE) == 0, self.name
+            assert self.process.wait(PATIENCE) == self.exit_code, self.name
             self.__enter__()
 
     def ask(self, query):
@@ -72,6 +76,10 @@ class FastCgiServer(Server):
         request = {"REQUEST_METHOD": "GET", "SCRIPT_FILENAME": APPS / "index.php", "QUERY_STRING": query}
         command = [shutil.which("cgi-fcgi"), "-bind", "-connect", f"{LOOPBACK}:{self.port}"]
         subprocess.run(command, env=request, input=b"", capture_output=True, timeout=2 * PATIENCE, check=False)
+
+
+class JavaServer(Server):
+    exit_code = 128 + signal.SIGTERM
 
 
 def gunicorn(name, *options):
@@ -93,6 +101,7 @@ def all_servers(folder, celery_front):
         FastCgiServer("php-fpm", [*fpm, "--fpm-config", folder / "fpm.conf"], signal.SIGUSR2),
         Server("node", ["node", APPS / "server.mjs"]),
         Server("go", [build_go_server(folder)]),
+        JavaServer("spring-boot", build_spring_boot(folder)),
     ]
 
 
@@ -102,3 +111,10 @@ def build_go_server(folder):
     (folder / "go.mod").write_text(f'module app\ngo 1.24\nrequire lockstead v0.0.0\nreplace lockstead => "{client}"\n')
     run("go", "build", "-o", "go-server", cwd=folder)
     return folder / "go-server"
+
+
+def build_spring_boot(folder):
+    jar = build_client(under_test().clients / "java", folder / "java-client")
+    path = "--class-path", f"{jar}:{folder}/classes:{SPRING_BOOT.folder}/*"
+    run("javac", "-proc:none", *path, "-d", folder / "classes", APPS / "Boot.java")
+    return [*JVM, *path, "Boot", f"--server.address={LOOPBACK}", "--server.port={port}", "--logging.level.root=warn"]

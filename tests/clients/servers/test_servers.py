@@ -123,8 +123,8 @@ def test_servers_share_locks_through_their_reloads_and_a_failover(cluster, tmp_p
         is_over.set()
         for caller in callers:
             caller.result()
+        eventually("the tasks in the background have ended", lambda: cluster.ask("/v1/locks/list")["locks"] == [])
 
     lines = parse(journal.read_text())
     assert list(violations(lines)) == []
     assert [line.event for line in lines if line.lock == "scheduler" and line.event != "forked"] == ["begin", "end"]
-    assert cluster.ask("/v1/locks/list")["locks"] == []

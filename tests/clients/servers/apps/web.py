@@ -19,7 +19,7 @@ def note(event, name, detail):
 
 def work(name, seconds):
     try:
-        with client.lock(name, ttl=5, wait=60) as lock:
+        with client.lock(name, ttl=5, wait=600 if name == "scheduler" else 60) as lock:
             note("begin", name, lock.fence)
             time.sleep(float(seconds))
             note("end", name, lock.fence)

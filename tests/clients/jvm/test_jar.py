@@ -1,0 +1,85 @@
+"""The Java client's jar in JVMs of its own: with a full heap, on the module path, redeployed, and under ShedLock's tests."""
+
+import codecs
+import os
+
+import pytest
+
+from tests.clients.jvm.frameworks import HERE, JVM, PROVIDER_KIT
+from tests.support.cluster import Cluster
+from tests.support.commands import run
+from tests.support.maven import build_client
+from tests.support.product import under_test
+from tests.support.tools import JAVA
+
+pytestmark = pytest.mark.needs(JAVA)
+
+# These tests of the kit are left out, each for this reason.
+LEFT_OUT = {
+    "fuzzTestShouldPass": "its threads retry without a pause or a queue; tests/clients/faults looks for two holders",
+    "shouldTimeout": "lockAtMostFor frees nothing, so that a slow task never runs twice at once",
+    "shouldNotBeAbleToExtendExpiredLock": "the same: a lock past its lockAtMostFor is still held",
+    "lockCanNotBeExtendedTwice": "extend returns the same lock, and programs for 0.4.0 may go on using the first one",
+    "lockCanNotBeUnlockedAfterExtending": "the same",
+}
+
+
+@pytest.fixture(scope="module")
+def jar(tmp_path_factory):
+    return build_client(under_test().clients / "java", tmp_path_factory.mktemp("jar") / "client")
+
+
+@pytest.fixture(scope="module")
+def env(program, tmp_path_factory):
+    """The variables for a node that speaks TLS. Its CA's file is as an editor on Windows saves it."""
+    folder = tmp_path_factory.mktemp("node")
+    with Cluster(1, program, folder / "cluster", speaks_tls=True) as cluster:
+        ca = folder / "ca.pem"
+        ca.write_bytes(codecs.BOM_UTF8 + cluster.certificates.ca.read_bytes().replace(b"\n", b"\r\n"))
+        key = cluster.certificates.new_key(cluster.endpoints, "jvm", "acquire:*")
+        yield {"LOCKSTEAD_ENDPOINTS": cluster.endpoints, "LOCKSTEAD_CA": str(ca), "LOCKSTEAD_KEY": key}
+
+
+def compile_into(folder, *words):
+    run("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-d", folder, *words)
+
+
+def test_after_a_full_heap_a_loss_is_reported_and_other_locks_are_renewed(jar, env, tmp_path):
+    compile_into(tmp_path, "--class-path", jar, HERE / "FullHeap.java")
+    run(*JVM, "-Xmx32m", "-XX:+UseG1GC", "--class-path", f"{jar}:{tmp_path}", "FullHeap", env=env)
+
+
+def test_it_works_on_the_module_path_with_the_smallest_runtime(jar, env, tmp_path):
+    module = tmp_path / "module-info.java"
+    module.write_text("module shop { requires lockstead; }")
+    compile_into(tmp_path / "shop", "--module-path", jar, module, HERE / "Shop.java")
+    # Before Java 22, the elliptic curves of TLS are in a module of their own.
+    modules = "--limit-modules=shop,jdk.crypto.ec", f"--module-path={jar}:{tmp_path / 'shop'}"
+    run(*JVM, *modules, "--module", "shop/shop.Shop", env=env)
+
+
+def test_a_redeployment_leaves_no_class_loader_behind(jar, env, tmp_path):
+    compile_into(tmp_path, "--class-path", jar, HERE / "Shop.java")
+    run(*JVM, HERE / "Redeploy.java", jar, tmp_path, env=env)
+
+
+def run_junit(source, jar, folder, env, *options):
+    path = "--class-path", f"{jar}:{folder}:{PROVIDER_KIT.folder}/*"
+    compile_into(folder, *path, source)
+    junit = "org.junit.platform.console.ConsoleLauncher", "execute", "--fail-if-no-tests"
+    run(*JVM, *path, *junit, f"--select-class={source.stem}", *options, env=env)
+
+
+@pytest.mark.needs(PROVIDER_KIT)
+def test_the_recipe_for_junit_works(jar, program, tmp_path):
+    page = (under_test().tree / "docs/test-suites.md").read_text()
+    source = tmp_path / "LossTest.java"
+    source.write_text(page.split("```java")[1].split("```")[0])
+    run_junit(source, jar, tmp_path, {"PATH": f"{program.parent}:{os.environ['PATH']}"})
+
+
+@pytest.mark.full
+@pytest.mark.needs(PROVIDER_KIT)
+def test_the_provider_passes_the_kit_of_shedlock(jar, env, tmp_path):
+    exclusions = [f"--exclude-methodname=.*#{name}" for name in LEFT_OUT]
+    run_junit(HERE / "ProviderKitTest.java", jar, tmp_path, env, *exclusions)
