@@ -37,7 +37,7 @@ final class Descriptors {
 
   /** Counts a new connection if its rank allows one. {@link #noteSettled} must follow. */
   synchronized boolean take(Request.Rank rank) {
-    if (limit > 0 && rank.sparedDescriptors > 0) {
+    if (limit > 0 && rank.isInCrowd()) {
       countIfDue();
       if (areShortFor(rank)) {
         return false;

@@ -83,14 +83,31 @@ final class Exchange implements Connections.Receiver {
     return request.waitMs() > 0 && messages.isSent();
   }
 
+  boolean isSent() {
+    return messages.isSent();
+  }
+
+  private boolean takesTurns() {
+    return request.rank().isInCrowd() && node().isHttps();
+  }
+
+  void leaveHandshakes() {
+    if (takesTurns()) {
+      node().handshakes.leave(this, transport.threads);
+    }
+  }
+
   void start() {
+    if (reply.isDone()) {
+      return;
+    }
     try {
-      Connections current = transport.connections();
+      Connections current = transport.connectionsFor(request);
       connections = current;
       Connection idle = current.idle.take(node(), request.rank());
       if (idle != null) {
         sendOn(idle);
-      } else {
+      } else if (!takesTurns() || node().handshakes.enter(this)) {
         node().host.lookUp(transport.threads).thenRun(() -> connect(current));
       }
     } catch (RuntimeException e) {
@@ -252,6 +269,7 @@ final class Exchange implements Connections.Receiver {
       return false;
     }
     transport.forget(this);
+    leaveHandshakes();
     Future<?> begun = connecting;
     if (begun != null) {
       begun.cancel(false);

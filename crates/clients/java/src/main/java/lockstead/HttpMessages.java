@@ -63,6 +63,7 @@ final class HttpMessages implements AsyncClientExchangeHandler {
   public void produceRequest(RequestChannel channel, HttpContext context)
       throws HttpException, IOException {
     isSent = true;
+    exchange.leaveHandshakes();
     Request request = exchange.request;
     Node node = exchange.node();
     boolean isGet = request.body().isEmpty();

@@ -20,6 +20,7 @@ final class Node {
   final String url;
   final String pathPrefix;
   final HostName host;
+  final Handshakes handshakes = new Handshakes();
 
   /** Other nodes are asked first until then. */
   volatile long troubledUntilMs;

@@ -224,7 +224,8 @@ final class Renewer {
           new Request(
               "/v1/locks/batch",
               Map.of("operations", operations),
-              json -> json.list("answers", Json.class).size() == renewals.size());
+              json -> json.list("answers", Json.class).size() == renewals.size(),
+              Request.Rank.RENEWAL);
     }
     open.add(flight);
     Exchange exchange = cluster.send(flight.node(), request);

@@ -16,19 +16,22 @@ import org.jspecify.annotations.Nullable;
 record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank rank) {
   static final Request LIVEZ = get("/livez", json -> true);
 
-  /**
-   * The claim of a request to the last file descriptors. A crowd is a client's many open acquires.
-   */
+  /** The claim of a request to a connection. A crowd is a client's many open acquires. */
   enum Rank {
+    RENEWAL(0),
     USUAL(0),
     ACQUIRE_IN_CROWD(8),
     WAITER_IN_CROWD(32);
 
-    /** How many it leaves to other requests, and to the program. */
+    /** How many of the last file descriptors it leaves to other requests, and to the program. */
     final int sparedDescriptors;
 
     Rank(int sparedDescriptors) {
       this.sparedDescriptors = sparedDescriptors;
+    }
+
+    boolean isInCrowd() {
+      return sparedDescriptors > 0;
     }
   }
 
@@ -64,7 +67,7 @@ record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank r
         ttlMs == 0
             ? Map.of("name", name, "token", token)
             : Map.of("name", name, "token", token, "ttl_ms", ttlMs);
-    return new Request("/v1/locks/renew", body, Request::isLease);
+    return new Request("/v1/locks/renew", body, Request::isLease, Rank.RENEWAL);
   }
 
   static Request keep(String name, String token, long lengthMs) {

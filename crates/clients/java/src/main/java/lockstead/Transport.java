@@ -10,6 +10,8 @@ final class Transport {
   /** The longest that a node takes to respond, besides a request's wait. */
   static final long RESPONSE_MS_MAX = 6_000;
 
+  private static final int UNSENT_MAX = 4;
+
   final Credentials credentials;
   final Threads threads;
 
@@ -17,6 +19,11 @@ final class Transport {
   private final Set<Exchange> open = ConcurrentHashMap.newKeySet();
   private Connections connections;
   private boolean isClosed;
+
+  /**
+   * Renewals get an I/O thread of their own once they would have to wait for many TLS handshakes.
+   */
+  private @Nullable Connections ofRenewals;
 
   Transport(Credentials credentials, Threads threads) {
     this.credentials = credentials;
@@ -37,21 +44,38 @@ final class Transport {
     open.remove(ended);
   }
 
-  /**
-   * Replaces the connections if their thread has died, as it does when the heap is full. Their
-   * exchanges end at their time limits.
-   */
-  synchronized Connections connections() {
+  synchronized Connections connectionsFor(Request request) {
     if (isClosed) {
       throw new IllegalStateException("the client is closed");
     }
-    Throwable failure = connections.failure();
-    if (failure != null) {
-      connections.close();
-      connections = new Connections(tls, threads);
-      Log.warn("the client's I/O thread had ended, and was started again", failure);
+    if (request.rank() == Request.Rank.RENEWAL && (ofRenewals != null || hasManyHandshakes())) {
+      try {
+        ofRenewals = ofRenewals == null ? new Connections(tls, threads) : revived(ofRenewals);
+        return ofRenewals;
+      } catch (IllegalStateException | OutOfMemoryError e) {
+        Log.debug("renewals get no I/O thread of their own: " + e);
+      }
     }
+    connections = revived(connections);
     return connections;
+  }
+
+  private boolean hasManyHandshakes() {
+    return tls != null && open.stream().filter(exchange -> !exchange.isSent()).count() > UNSENT_MAX;
+  }
+
+  /**
+   * Replaces connections whose thread has died, as it does when the heap is full. Their exchanges
+   * end at their time limits.
+   */
+  private Connections revived(Connections old) {
+    Throwable failure = old.failure();
+    if (failure == null) {
+      return old;
+    }
+    old.close();
+    Log.warn("the client's I/O thread has ended, and is started again", failure);
+    return new Connections(tls, threads);
   }
 
   void cancelAll() {
@@ -62,6 +86,9 @@ final class Transport {
     synchronized (this) {
       isClosed = true;
       connections.close();
+      if (ofRenewals != null) {
+        ofRenewals.close();
+      }
     }
     cancelAll();
   }

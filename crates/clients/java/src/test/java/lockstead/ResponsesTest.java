@@ -2,6 +2,8 @@ package lockstead;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotSame;
+import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -11,6 +13,9 @@ import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Stream;
 import lockstead.ClusterTest.Background;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -18,7 +23,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The client at a bare socket, which responds without an end. */
+/** The client at a bare socket, which responds without an end, or not at all. */
 @Timeout(60)
 class ResponsesTest {
   private static final String HEAD = "HTTP/1.1 200 OK\r\nlockstead-cluster: c\r\n";
@@ -64,6 +69,28 @@ class ResponsesTest {
       hello.skipNBytes(3);
       assertTrue(
           new String(hello.readNBytes(hello.readUnsignedShort()), UTF_8).contains("localhost"));
+    }
+  }
+
+  @Test
+  void aCrowdBeginsFewHandshakesAndARenewalWaitsForNone() throws Exception {
+    server = new ServerSocket(0, 100, InetAddress.getByName("127.0.0.1"));
+    Node node = Node.parse("https://127.0.0.1:" + server.getLocalPort()).orElseThrow();
+    var route = Exchange.Route.toAnyCluster(node, (cluster, leader) -> true);
+    Request acquire = Request.acquire(Map.of("name", "a"), Request.Rank.ACQUIRE_IN_CROWD);
+    Request renewal = Request.renew("b", "token", 0);
+    Transport transport = new Transport(new Credentials(true, null, null, null), new Threads());
+    try {
+      assertSame(transport.connectionsFor(acquire), transport.connectionsFor(renewal));
+      List<Exchange> crowd =
+          Stream.generate(() -> transport.send(route, acquire, null)).limit(20).toList();
+      assertNotSame(transport.connectionsFor(acquire), transport.connectionsFor(renewal));
+      assertEquals(crowd.subList(0, 4), crowd.stream().filter(node.handshakes::enter).toList());
+      crowd.get(0).cancel();
+      assertEquals(crowd.subList(1, 5), crowd.stream().filter(node.handshakes::enter).toList());
+    } finally {
+      transport.close();
+      transport.threads.close();
     }
   }
 
