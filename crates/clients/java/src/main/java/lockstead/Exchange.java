@@ -172,7 +172,8 @@ final class Exchange implements Connections.Receiver {
 
   private void closeOlderConnections() {
     Connections used = connections;
-    if (used != null) {
+    // A wait for a look-up or for a turn says nothing about the other connections.
+    if (used != null && (isSent() || connecting != null)) {
       used.idle.closeOlder(node(), sentMs);
     }
   }

@@ -36,6 +36,8 @@ final class Handshakes {
     if (underWay.remove(exchange) && exchange.isSent()) {
       limit = Math.min(limit + LIMIT_STEP, LIMIT_MAX);
     }
+    // With a full heap, an exchange may have ended without leaving.
+    underWay.removeIf(other -> other.reply.isDone());
     while (underWay.size() < limit && !queue.isEmpty()) {
       Exchange next = queue.iterator().next();
       queue.remove(next);

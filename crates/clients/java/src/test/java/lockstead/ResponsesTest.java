@@ -86,8 +86,9 @@ class ResponsesTest {
           Stream.generate(() -> transport.send(route, acquire, null)).limit(20).toList();
       assertNotSame(transport.connectionsFor(acquire), transport.connectionsFor(renewal));
       assertEquals(crowd.subList(0, 4), crowd.stream().filter(node.handshakes::enter).toList());
-      crowd.get(0).cancel();
-      assertEquals(crowd.subList(1, 5), crowd.stream().filter(node.handshakes::enter).toList());
+      crowd.get(0).reply.cancel(false); // It ends without its clean-up, as with a full heap.
+      crowd.get(1).cancel();
+      assertEquals(crowd.subList(2, 6), crowd.stream().filter(node.handshakes::enter).toList());
     } finally {
       transport.close();
       transport.threads.close();
