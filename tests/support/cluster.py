@@ -27,7 +27,12 @@ class Certificates:
     def __init__(self, binary, folder):
         self.binary, self.of_nodes = binary, folder / LOOPBACK
         self.admin, self.ca = folder / "admin.pem", folder / "ca.pem"
-        subprocess.run([binary, "cert", "new", folder, "--node", LOOPBACK], check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(
+            [binary, "cert", "new", folder, "--node", LOOPBACK],
+            env=inherited_variables(),
+            check=True,
+            stdout=subprocess.DEVNULL,
+        )
         self.context = ssl.create_default_context(cafile=self.ca)
         self.context.load_cert_chain(self.admin)
 
@@ -35,7 +40,9 @@ class Certificates:
         """Makes a key for a program."""
         command = [self.binary, "key", "new", name, "--allow", allow, "--endpoints", endpoints]
         command += ["--ca", self.ca, "--cert", self.admin]
-        return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
+        return subprocess.run(
+            command, env=inherited_variables(), check=True, capture_output=True, text=True
+        ).stdout.strip()
 
 
 class Node:
@@ -154,7 +161,7 @@ class Node:
 
     def environment(self):
         """The variables that make a command use this node, as the administrator."""
-        variables = {name: value for name, value in os.environ.items() if not name.startswith("LOCKSTEAD_")}
+        variables = {name: value for name, value in inherited_variables().items() if not name.startswith("LOCKSTEAD_")}
         if self.certificates:
             variables |= {"LOCKSTEAD_CA": self.certificates.ca, "LOCKSTEAD_CERT": self.certificates.admin}
         return variables | {"LOCKSTEAD_ENDPOINTS": self.url}

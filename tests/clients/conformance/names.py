@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 from tests.clients.conformance.registry import case, not_for
 from tests.clients.conformance.watch import expect_state, needs_a_driver
+from tests.support.commands import inherited_variables
 from tests.support.expect import FENCE, TOKEN, expect
 from tests.support.link import Hole, Tunnel
 from tests.support.name_server import NameServer
@@ -28,7 +29,7 @@ def replace_file(t, path, text):
     """The clients of this case see this text there."""
     script = f'mount --bind "$0" {path} && exec "$@"'
     wrapper = "unshare", "--mount", "sh", "-c", script, t.file("replacement", text.encode())
-    if subprocess.run([*wrapper, "true"], check=False, capture_output=True).returncode:
+    if subprocess.run([*wrapper, "true"], env=inherited_variables(), check=False, capture_output=True).returncode:
         raise Missing(f"this user can't mount a file at {path}")
     t.command = [*wrapper, *t.command]
 
