@@ -1,6 +1,5 @@
 """One release for all tests. They install its files and git URL lines in empty folders, by the commands in the docs."""
 
-import platform
 import shutil
 import tempfile
 import tomllib
@@ -8,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.packages.support import Release, commit_all, push_branches, run
+from tests.deploy.packages.support import ARCH, Release, commit_all, push_branches, run
 from tests.support.cluster import Cluster
 from tests.support.packaging import make_release
 from tests.support.product import LAST_RELEASE_COMMIT, ROOT, LastRelease, under_test
@@ -45,10 +44,9 @@ def copy_working_tree(copy):
 
 def build_release(folder):
     version = tomllib.loads((under_test().tree / "Cargo.toml").read_text())["workspace"]["package"]["version"]
-    arch = {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()]
-    unpacked = f"lockstead-{version}-linux-{arch}"
+    unpacked = f"lockstead-{version}-linux-{ARCH}"
     files, copy, repository = folder / "files", folder / "lockstead", folder / "lockstead.git"
-    release = Release(files, version, arch, copy, repository, folder / unpacked / "lockstead")
+    release = Release(files, version, ARCH, copy, repository, folder / unpacked / "lockstead")
 
     if isinstance(under_test(), LastRelease):
         run("git", "clone", "--quiet", "--no-checkout", ROOT, copy)

@@ -1,111 +1,181 @@
-"""A stand-in for a container engine: chroot and namespaces, a bridge, DNS and published ports.
+"""Podman, with a network, mounts, processes and storage of its own, and Docker's Compose as a client of its API.
 
-It changes the network and the mounts, so it runs in a sandbox, which takes it all with it.
+It uses no cgroups, because they would outlive the sandbox. It has no systemd either, whose timers start Podman's health
+checks, so the tests ask for each check.
 """
 
+import json
 import os
-import shutil
-import signal
+import shlex
 import subprocess
 from contextlib import contextmanager
+from pathlib import Path
 
 from tests.deploy.packages.support import attempt, check, run
-from tests.support.expect import eventually
+from tests.support.expect import PATIENCE, eventually
 from tests.support.name_server import NameServer
-from tests.support.sandbox import sandboxed
+from tests.support.sandbox import SANDBOX_TOOLS, sandboxed
+from tests.support.tools import Conda, Debian
 
-NETWORK = "10.213.0"
-GATEWAY = f"{NETWORK}.1"
+ENGINE_TOOLS = (
+    *SANDBOX_TOOLS,
+    Debian("podman", "crun", "iptables"),
+    Debian("/usr/lib/podman/netavark=netavark", "/usr/lib/podman/aardvark-dns=aardvark-dns"),
+)
+# Debian 12 has only the first version of Compose.
+COMPOSE = Conda("docker-compose=5.5.1")
+COMMAND_SECONDS_MAX = 180
+# It stands in for the host's, and knows no names. Podman would replace a loopback address with public name servers.
+NAME_SERVER = "10.213.0.1"
+SOCKET = Path("/run/podman.sock")
+STATE = Path("/var/lib/containers")
+
+FILES = {
+    "containers.conf": f"""
+[containers]
+cgroups = "disabled"
+# Podman's own limits may be above those that the test is allowed to set.
+default_ulimits = []
+log_driver = "k8s-file"
+
+[engine]
+cgroup_manager = "cgroupfs"
+events_logger = "file"
+pull_policy = "never"
+runtime = "crun"
+
+[network]
+network_backend = "netavark"
+network_config_dir = "{STATE}/networks"
+""",
+    "storage.conf": f"""
+[storage]
+# This driver works on any file system.
+driver = "vfs"
+graphroot = "{STATE}/storage"
+runroot = "/run/containers/storage"
+""",
+    "resolv.conf": f"nameserver {NAME_SERVER}\n",
+    # For the commands of the manual.
+    "docker": """#!/bin/sh
+if [ "$1" = compose ]; then shift; exec docker-compose "$@"; fi
+exec podman "$@"
+""",
+}
 
 
 class Engine:
-    def __init__(self, sandbox, dns, folder):
+    def __init__(self, sandbox, folder):
         self.sandbox = sandbox
-        self.addresses = dns.addresses
         self.folder = folder
+        # The caller's variables could lead to another engine.
+        self.environment = [
+            *("env", "--ignore-environment", f"PATH={folder}:{os.environ['PATH']}", f"HOME={folder}"),
+            *(f"CONTAINERS_CONF={folder}/containers.conf", f"CONTAINERS_STORAGE_CONF={folder}/storage.conf"),
+            *(f"DOCKER_HOST=unix://{SOCKET}", "DISABLE_HC_SYSTEMD=true", "OTEL_SDK_DISABLED=true"),
+        ]
+        # Podman needs a /proc that shows its own pids, and a first process that reaps orphans, as the shell does.
+        namespaces = "unshare", "--pid", "--fork", "--mount-proc"
+        service = f"podman system service --time=0 unix://{SOCKET} & wait"
+        self.service = sandbox.start(*namespaces, *self.environment, "bash", "-c", service)
+        eventually("Podman's API listens", SOCKET.exists, within=PATIENCE)
 
-    def connect(self, name):
-        """Makes the network namespace of a container, and returns its address."""
-        address = self.addresses[name] = f"{NETWORK}.{len(self.addresses) + 2}"
-        ip(f"netns add {name}", f"link add {name} up master engine type veth peer eth0 netns {name}")
-        ip(*(f"-n {name} {step}" for step in ("link set lo up", "link set eth0 up", f"addr add {address}/24 dev eth0")))
-        return address
+    def beside(self, *command):
+        """The words that run a command in Podman's namespaces and folder."""
+        namespaces = f"/proc/{self.service.pid}/ns"
+        enter = "nsenter", f"--pid={namespaces}/pid_for_children", f"--mount={namespaces}/mnt", f"--wdns={self.folder}"
+        return [*enter, *self.environment, "timeout", "--signal=KILL", str(COMMAND_SECONDS_MAX), *command]
+
+    def podman(self, *words):
+        return run(*self.beside("podman", *words))
+
+    def attempt(self, *words):
+        return attempt(*self.beside("podman", *words))
+
+    def shell(self, line):
+        return run(*self.beside("sh", "-ec", line))
+
+    def in_background(self, line):
+        return subprocess.Popen(self.beside(*shlex.split(line)), stdin=subprocess.DEVNULL)
+
+    def start(self, name, *words):
+        """Starts a container. The words are those of `podman run`."""
+        self.podman("run", "--detach", "--name", name, *words)
+        return Container(self, name)
+
+    def containers(self, *options):
+        """Those that run, or those that the options of `podman ps` select."""
+        return [Container(self, name) for name in sorted(self.podman("ps", "--format={{.Names}}", *options).split())]
 
 
 class Container:
-    def __init__(self, engine, image, name, *, command=None, environment=None, read_only=False, files=None):
-        """`files` are folders to put into the container, by their paths there."""
-        self.sandbox = engine.sandbox
-        self.image, self.name, self.address = image, name, engine.connect(name)
-        self.command = image.config["Entrypoint"] + (command or image.config["Cmd"])
-        self.environment = dict(pair.split("=", 1) for pair in image.config["Env"]) | (environment or {})
-        self.root, self.log, self.process = engine.folder / name, engine.folder / f"{name}.log", None
+    def __init__(self, engine, name):
+        self.engine = engine
+        self.name = name
 
-        run("cp", "--archive", image.root, self.root)
-        for folder in "dev", "etc", "proc":
-            (self.root / folder).mkdir(exist_ok=True)
-        (self.root / "etc/resolv.conf").write_text(f"nameserver {GATEWAY}\n")
-        (self.root / "etc/hosts").write_text("127.0.0.1 localhost\n")
-        # The static program must not try to load such modules.
-        (self.root / "etc/nsswitch.conf").write_text("hosts: myhostname\n")
-        for path, folder in (files or {}).items():
-            shutil.copytree(folder, self.root / path[1:])
-            run("chown", "--recursive", image.config["User"], self.root / path[1:])
-        run("mount", "--bind", self.root, self.root)
-        # Every engine provides these.
-        for device in "dev/null", "dev/random", "dev/urandom":
-            (self.root / device).touch()
-            run("mount", "--bind", f"/{device}", self.root / device)
-        run("mount", "-t", "proc", "proc", self.root / "proc")
-        for volume in image.config["Volumes"]:
-            run("mount", "--bind", self.root / volume[1:], self.root / volume[1:])
-        if read_only:
-            run("mount", "-o", "remount,bind,ro", self.root)
+    def inspect(self):
+        return json.loads(self.engine.podman("container", "inspect", self.name))[0]
 
-    def inside(self, command):
-        variables = [f"{name}={value}" for name, value in self.environment.items()]
-        chroot = shutil.which("chroot"), f"--userspec={self.image.config['User']}", self.root
-        return ["nsenter", f"--net=/run/netns/{self.name}", "env", "-i", *variables, *chroot, *command]
+    def log(self):
+        return self.engine.podman("logs", self.name)
 
-    def start(self):
-        with self.log.open("a") as log:
-            command = "unshare", "--pid", "--fork", *self.inside(self.command)
-            self.process = self.sandbox.start(*command, stdout=log, stderr=log, start_new_session=True)
+    def process(self):
+        """The folder in /proc of its PID 1. It shows what the kernel enforces, and not only what Podman was asked for."""
+        return Path(f"/proc/{self.engine.service.pid}/root/proc/{self.inspect()['State']['Pid']}")
 
-    def stop(self):
-        """By SIGTERM to its process 1. The signal also reaches `unshare`, which ignores it."""
-        os.killpg(self.process.pid, signal.SIGTERM)
-        check(self.process.wait(60) == 0, f"{self.name} exits with 0", self.log.read_text())
+    def process_status(self):
+        lines = (self.process() / "status").read_text().splitlines()
+        return {name.removesuffix(":"): values for name, *values in map(str.split, lines)}
 
-    def publish(self, host, published, target):
-        listen = f"TCP-LISTEN:{published},bind={host},reuseaddr,fork"
-        forwarder = self.sandbox.start("socat", listen, f"TCP:{self.address}:{target}", stderr=subprocess.DEVNULL)
-        eventually(f"port {published} is open", lambda: f"{host}:{published} " in run("ss", "-Hltn"))
-        return forwarder
+    def is_read_only(self, path):
+        return bool(os.statvfs(f"{self.process()}/root{path}").f_flag & os.ST_RDONLY)
 
-    def is_healthy(self):
-        kind, *command = self.image.config["Healthcheck"]["Test"]
-        check(kind == "CMD", "a health check that needs no shell", kind)
-        return attempt(*self.inside(command)).returncode == 0
+    def passes_health_check(self):
+        return self.engine.attempt("healthcheck", "run", self.name).returncode == 0
+
+    def until(self, what, probe):
+        """Waits for a condition, but not for one of a container that has ended."""
+
+        def holds():
+            check(self.inspect()["State"]["Running"], f"{self.name} runs")
+            return probe()
+
+        eventually(f"{self.name} {what}", holds, within=PATIENCE)
 
     def until_healthy(self):
-        def is_up():
-            check(self.process.poll() is None, f"{self.name} runs", self.log.read_text())
-            return self.is_healthy()
+        self.until("is healthy", self.passes_health_check)
 
-        eventually(f"{self.name} is healthy", is_up, within=90)
+    def until_logged(self, text):
+        self.until(f"prints '{text}'", lambda: text in self.log())
+
+    def exit_code(self):
+        """Waits for its end."""
+        return int(self.engine.podman("wait", self.name))
+
+    def stop(self):
+        """Returns its exit code, which is 137 if Podman had to kill it."""
+        self.engine.podman("stop", self.name)
+        return self.exit_code()
 
 
 @contextmanager
 def new_engine(folder):
+    for name, text in FILES.items():
+        (folder / name).write_text(text)
+    (folder / "docker").chmod(0o755)
     with sandboxed() as sandbox:
-        # For the names of the network namespaces.
-        run("mount", "-t", "tmpfs", "tmpfs", "/run")
-        ip("link add engine type bridge", f"address add {GATEWAY}/24 dev engine", "link set engine up")
-        with NameServer(GATEWAY) as dns:
-            yield Engine(sandbox, dns, folder)
-
-
-def ip(*commands):
-    for command in commands:
-        run("ip", *command.split())
+        run("mount", "--bind", folder / "resolv.conf", "/etc/resolv.conf")
+        for path in "/run", "/dev/shm", "/sys/fs/cgroup", STATE:
+            run("mount", "--mkdir", "--types=tmpfs", "tmpfs", path)
+        run("ip", "address", "add", NAME_SERVER, "dev", "lo")
+        # The bridge's MAC address changes as containers come and go. Unless the kernel announces that, the
+        # other containers can't reach their name server until their ARP entries expire.
+        Path("/proc/sys/net/ipv4/conf/all/arp_notify").write_text("1")
+        engine = Engine(sandbox, folder)
+        try:
+            with NameServer(NAME_SERVER):
+                yield engine
+        finally:
+            # Pytest shows this after a failure.
+            for container in engine.containers("--all"):
+                print(f"--- {container.name}\n{engine.attempt('logs', '--tail=20', container.name).stdout}")

@@ -1,6 +1,7 @@
 """What all checks of the packages use: commands, the lines of the docs, and the release under test."""
 
 import os
+import platform
 import re
 import subprocess
 import sys
@@ -19,6 +20,7 @@ RELEASE_MARKS = [
     pytest.mark.full,
     pytest.mark.needs(AS_ROOT, Debian("composer", "npm"), JAVA, NODE, PHP, RUBY, *IMAGE_TOOLS, HELM, PYTHON_PACKAGES),
 ]
+ARCH = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
 # Where the docs have the commands that install a client.
 SOURCES = {
     "git": ("docs/clients.md", "Clients"),

@@ -1,98 +1,283 @@
-"""The image and the Compose file, run by the stand-in of engine.py."""
+"""The image and the Compose file in Podman, by the commands of the manual. Of a release, they need only the image."""
 
 import json
 import re
+import shutil
 from functools import partial
 
 import pytest
 
-from tests.deploy.packages.engine import Container, new_engine
-from tests.deploy.packages.support import RELEASE_MARKS, check, run, section
-from tests.support.packaging import Image
-from tests.support.sandbox import SANDBOX_TOOLS
-from tests.support.tools import Conda, Debian
+from tests.deploy.packages.engine import COMPOSE, ENGINE_TOOLS, new_engine
+from tests.deploy.packages.support import ARCH, run, section
+from tests.support.expect import PATIENCE, eventually
+from tests.support.packaging import IMAGE_TOOLS, Image, make_release
+from tests.support.tools import Unpacked
 
-pytestmark = [pytest.mark.needs(*SANDBOX_TOOLS, Debian("socat")), *RELEASE_MARKS]
+pytestmark = [pytest.mark.full, pytest.mark.needs(*ENGINE_TOOLS, *IMAGE_TOOLS)]
+
+BUSYBOX = Unpacked("busybox-static")
+USER = "65532"
+# The lock in the manual's ENTRYPOINT.
+JOB_LOCK = "jobs/nightly"
+PUBLISHED = "--publish=127.0.0.1:7401:7401"
+# Podman would add a writable /tmp and /run, which Docker and Kubernetes don't.
+READ_ONLY = "--read-only", "--read-only-tmpfs=false"
+SERVE = "serve", "--data-dir=/data", "--bootstrap", "--listen=0.0.0.0:7401", "--advertise=node:7401"
+SERVE_PLAIN = *SERVE, "--allow-unauthenticated"
+
+
+def manual(heading, start):
+    """The lines with this start below a heading."""
+    lines = [line for line in section("docs/containers.md", heading).splitlines() if line.startswith(start)]
+    assert lines, f"docs/containers.md has no line with '{start}' below '{heading}'"
+    return "\n".join(lines).replace("amd64", ARCH)
+
+
+@pytest.fixture(scope="module")
+def files(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("image-files")
+    make_release(folder, "image")
+    return folder
+
+
+@pytest.fixture(scope="module")
+def image(files):
+    return Image(*files.glob("*-image-*.tar"), files / "unpacked")
 
 
 @pytest.fixture
-def engine(app):
-    with new_engine(app) as started:
+def lockstead(image):
+    """Runs the program outside the containers."""
+    return partial(run, image.root / "lockstead")
+
+
+@pytest.fixture
+def engine(files, tmp_path):
+    """It has the image loaded, and its folder has the files where the manual expects them."""
+    (tmp_path / "target").mkdir()
+    (tmp_path / "target/release-files").symlink_to(files)
+    (tmp_path / "deploy").mkdir()
+    shutil.copy(*files.glob("*-compose.yaml"), tmp_path / "deploy/compose.yaml")
+    with new_engine(tmp_path) as started:
+        started.shell(manual("The image", "docker load"))
         yield started
 
 
 @pytest.fixture
-def image(release, app):
-    return Image(release.files / f"lockstead-{release.version}-image-{release.arch}.tar", app / "image")
+def node(engine, image):
+    """The image's default command, at the default endpoint."""
+    started = engine.start("node", PUBLISHED, image.name)
+    started.until_healthy()
+    return started
 
 
-def test_the_image_is_for_this_cpu_and_has_a_health_check(release, image):
-    check(image.arch == release.arch, f"an image for {release.arch}", image.arch)
-    check("Healthcheck" in image.config, "the image has a health check")
+@pytest.fixture
+def start_job(engine, node):
+    """Starts a script in an image of a user's own whose PID 1 is `lockstead exec`."""
+    context = engine.folder / "job"
+    (context / "bin").mkdir(parents=True)
+    shutil.copy(BUSYBOX.folder / "bin/busybox", context / "bin/sh")
+    lines = "FROM scratch", "COPY bin/ /bin/", manual("Jobs in your own image", ("COPY", "ENTRYPOINT")), f"USER {USER}"
+    (context / "Containerfile").write_text("\n".join(lines))
+    engine.podman("build", "--pull-never", "--layers=false", "--tag=localhost/job", context)
+    endpoint = f"http://{node.inspect()['NetworkSettings']['IPAddress']}:7401"
+
+    def start(script):
+        options = *READ_ONLY, "--cap-drop=ALL", f"--env=LOCKSTEAD_ENDPOINTS={endpoint}"
+        return engine.start("job", *options, "localhost/job", "sh", "-c", script)
+
+    return start
 
 
-def test_the_image_runs_a_node_with_and_without_tls(engine, image):
-    lockstead = image.root / "lockstead"
-    check(image.config["User"] == "65532:65532", "the image doesn't run as root", image.config["User"])
-    check((image.root / "tmp").stat().st_mode & 0o7777 == 0o1777, "/tmp is open to all")
+def fences(lockstead, name):
+    """Those of the lock's holders."""
+    locks = json.loads(lockstead("list", "--json"))["locks"]
+    return [holder["fence"] for lock in locks if lock["name"] == name for holder in lock["holders"]]
 
-    plain = Container(engine, image, "plain")
-    check(not plain.is_healthy(), "the health check fails while no node runs")
-    plain.start()
-    plain.publish("127.0.0.1", 7401, 7401)
-    plain.until_healthy()
-    run(lockstead, "acquire", "job", "--endpoints", "http://127.0.0.1:7401")
-    check("job" in run(*plain.inside(["lockstead", "list"])), "the program is on the PATH, and shows the lock")
-    plain.stop()
 
+def hold(lockstead, name):
+    lockstead("acquire", name, "--ttl=1h")
+    (fence,) = fences(lockstead, name)
+    return fence
+
+
+def test_the_image_is_for_this_cpu(image):
+    assert image.arch == ARCH
+
+
+def test_without_arguments_the_image_serves_until_it_is_stopped(engine, lockstead):
+    running = engine.in_background(manual("The image", "docker run"))
+    (node,) = eventually("the container runs", engine.containers, within=PATIENCE)
+    node.until_healthy()
+    hold(lockstead, "report")
+    assert "report" in engine.podman("exec", node.name, "lockstead", "list")
+    engine.podman("stop", node.name)
+    assert running.wait(PATIENCE) == 0
+
+
+def test_the_image_does_not_run_as_root(node):
+    status = node.process_status()
+    assert set(status["Uid"] + status["Gid"]) == {USER}
+
+
+def test_a_new_volume_keeps_a_lock_for_the_next_container(engine, image, lockstead):
+    words = PUBLISHED, *READ_ONLY, "--hostname=node", "--volume=locks:/data", image.name, *SERVE_PLAIN
+    first = engine.start("first", *words)
+    first.until_healthy()
+    assert first.is_read_only("/")
+    assert first.is_read_only("/tmp")
+    fence = hold(lockstead, "report")
+    assert first.stop() == 0
+    engine.podman("rm", "first")
+
+    engine.start("second", *words).until_healthy()
+    assert fences(lockstead, "report") == [fence]
+
+
+def test_a_mounted_directory_must_belong_to_the_user(engine, image):
+    data = engine.folder / "data"
+    data.mkdir(mode=0o755)
+    words = "--hostname=node", f"--volume={data}:/data", image.name, *SERVE_PLAIN
+    refused = engine.start("refused", *words)
+    eventually("the node gives up", lambda: not engine.containers(), within=PATIENCE)
+    assert refused.exit_code() == 2
+    assert re.search("/data.*Permission denied", refused.log())
+
+    run("chown", f"{USER}:{USER}", data)
+    engine.start("accepted", *words).until_healthy()
+
+
+def test_the_health_check_works_with_tls(engine, image, lockstead):
     certs = engine.folder / "certs"
-    run(lockstead, "cert", "new", certs, "--node", "secure")
-    environment = dict(re.findall(r"^(LOCKSTEAD_\w+)=(.*)", section("docs/containers.md", "The image"), re.MULTILINE))
-    command = ["serve", "--data-dir=/data", "--tls-dir=/tls", "--bootstrap"]
-    command += ["--listen=0.0.0.0:7401", "--advertise=secure:7401"]
-    files = {"/tls": certs / "secure"}
-    secure = Container(engine, image, "secure", command=command, environment=environment, read_only=True, files=files)
-    secure.start()
-    secure.until_healthy()
-    secure.stop()
+    lockstead("cert", "new", certs, "--node=node")
+    run("chown", "--recursive", f"{USER}:{USER}", certs / "node")
+    variables = [f"--env={line}" for line in manual("The image", "LOCKSTEAD_").splitlines()]
+    # /data is writable only because the image declares it as a volume.
+    options = *READ_ONLY, "--hostname=node", f"--volume={certs}/node:/tls:ro", *variables
+    node = engine.start("node", *options, image.name, *SERVE, "--tls-dir=/tls")
+    node.until_healthy()
+    assert node.stop() == 0
 
 
-# Debian 12 has only the first version of Compose.
-@pytest.mark.needs(Conda("docker-compose=5.5.1"))
-def test_the_nodes_of_the_compose_file_keep_a_lock_through_restarts(release, engine, image):
-    compose_file = release.files / f"lockstead-{release.version}-compose.yaml"
-    services = json.loads(run("docker-compose", "--file", compose_file, "config", "--format", "json"))["services"]
-    check(len(services) == 3, "three nodes", list(services))
-    volumes = {(volume["source"], volume["target"]) for service in services.values() for volume in service["volumes"]}
-    check(volumes == {(name, "/data") for name in services}, "each node has a volume of its own", volumes)
+@pytest.mark.needs(BUSYBOX)
+class TestExecAsPid1:
+    def test_it_passes_on_the_exit_code_and_releases_the_lock(self, start_job, lockstead):
+        job = start_job('echo "parent $PPID, lock $LOCKSTEAD_NAME"; exit 7')
+        assert job.exit_code() == 7
+        assert f"parent 1, lock {JOB_LOCK}" in job.log()
+        assert not fences(lockstead, JOB_LOCK)
 
-    nodes = []
-    for name, service in services.items():
-        check(service["image"] == image.name, f"the image is {image.name}", service["image"])
-        options = {option: service[option] for option in ("command", "environment", "read_only")}
-        nodes.append(Container(engine, image, name, **options))
-        for port in service["ports"]:
-            check(port.get("host_ip") == "127.0.0.1", "ports are published on loopback only", port)
-            nodes[-1].publish(port["host_ip"], port["published"], port["target"])
-    for node in nodes:
-        node.start()
-    for node in nodes:
-        node.until_healthy()
+    def test_it_reaps_orphans(self, start_job):
+        job = start_job('(sleep 3600 & echo "orphan $!"); echo started; exec sleep 3600')
+        job.until_logged("started")
+        pid = re.search(r"orphan (\d+)", job.log())[1]
+        orphan = job.process() / "root/proc" / pid
+        assert "PPid:\t1\n" in (orphan / "status").read_text()
+        job.engine.podman("exec", job.name, "sh", "-c", f"kill {pid}")
+        job.until("has no zombie", lambda: not orphan.exists())
 
-    endpoints = re.search("LOCKSTEAD_ENDPOINTS=(.*)", section("docs/containers.md", "Compose"))[1]
-    lockstead = partial(run, image.root / "lockstead", LOCKSTEAD_ENDPOINTS=endpoints)
-    # The host can't resolve the nodes' names, so followers must pass the calls on.
-    for number, endpoint in enumerate(endpoints.split(",")):
-        lockstead("exec", f"through/{number}", "--endpoints", endpoint, "--", "true")
-    lockstead("acquire", "held", "--ttl", "1h")
-    for node in nodes:
-        node.stop()
-        lockstead("exec", f"without/{node.name}", "--timeout", "60s", "--", "true")
-        node.start()
-        node.until_healthy()
-        lockstead("get", "held")
+    def test_a_stop_lets_the_job_clean_up_under_the_lock(self, start_job, lockstead):
+        clean_up = "lockstead get $LOCKSTEAD_NAME --json; exit 3"
+        job = start_job(f"trap '{clean_up}' TERM; sleep 3600 & echo started; wait")
+        job.until_logged("started")
+        (fence,) = fences(lockstead, JOB_LOCK)
+        assert job.stop() == 3
+        assert f'"fence":{fence}' in job.log()
+        assert not fences(lockstead, JOB_LOCK)
 
-    for step in Container.stop, Container.start, Container.until_healthy:
+    def test_a_stop_ends_the_wait_for_the_lock(self, start_job, lockstead):
+        """The kernel drops a signal for which PID 1 has left the default action."""
+        hold(lockstead, JOB_LOCK)
+        job = start_job("true")
+        job.until_logged("waiting for")
+        assert job.stop() == 143
+
+    def test_a_lost_lock_ends_the_container(self, start_job, lockstead):
+        job = start_job("echo started; sleep 3600")
+        job.until_logged("started")
+        (fence,) = fences(lockstead, JOB_LOCK)
+        lockstead("break", JOB_LOCK, f"--fence={fence}", "--reason=test")
+        assert job.exit_code() == 76
+
+
+def compose_up(engine):
+    """Returns the nodes. Compose waits for the results of the health checks that are run here."""
+    waiting = engine.in_background(manual("Compose", "docker compose"))
+
+    def has_ended():
+        for node in engine.containers():
+            node.passes_health_check()
+        return waiting.poll() is not None
+
+    eventually("Compose finds all nodes healthy", has_ended, within=2 * PATIENCE)
+    assert waiting.returncode == 0
+    nodes = engine.containers()
+    assert len(nodes) == 3
+    return nodes
+
+
+@pytest.mark.needs(COMPOSE)
+class TestCompose:
+    @pytest.fixture
+    def endpoints(self):
+        return manual("Compose", "export LOCKSTEAD_ENDPOINTS=").partition("=")[2]
+
+    @pytest.fixture
+    def lockstead(self, lockstead, endpoints):
+        return partial(lockstead, LOCKSTEAD_ENDPOINTS=endpoints)
+
+    def test_the_nodes_are_confined(self, engine):
+        for node in compose_up(engine):
+            status = node.process_status()
+            assert set(status["Uid"]) == {USER}
+            assert int(*status["CapBnd"], 16) == 0
+            assert status["NoNewPrivs"] == ["1"]
+            assert node.is_read_only("/")
+            assert re.fullmatch(r"7401/tcp -> 127\.0\.0\.1:\d+\n", engine.podman("port", node.name))
+
+    def test_each_node_serves_the_host_and_other_containers(self, engine, image, lockstead, endpoints):
+        compose_up(engine)
+        # The host can't resolve the nodes' names, so followers must pass the calls on.
+        for endpoint in endpoints.split(","):
+            lockstead("exec", "outside", "--endpoints", endpoint, "--", "true")
+        for name in "node1", "node2", "node3":
+            acquire = "acquire", name, f"--endpoints=http://{name}:7401"
+            engine.podman("run", "--rm", "--network=lockstead_default", image.name, *acquire)
+
+    def test_a_lock_outlives_a_restart_of_each_node(self, engine, lockstead):
+        nodes = compose_up(engine)
+        fence = hold(lockstead, "report")
         for node in nodes:
-            step(node)
-    lockstead("get", "held")
+            assert node.stop() == 0
+            lockstead("exec", f"without/{node.name}", "--timeout=60s", "--", "true")
+            engine.podman("start", node.name)
+            node.until_healthy()
+            assert fences(lockstead, "report") == [fence]
+
+    def test_a_node_that_crashes_comes_back(self, engine):
+        node, *_ = compose_up(engine)
+        engine.shell(f"kill -KILL {node.inspect()['State']['Pid']}")
+        eventually("Podman restarts it", lambda: node.inspect()["RestartCount"] == 1, within=PATIENCE)
+        eventually("it is healthy again", node.passes_health_check, within=PATIENCE)
+
+    def test_the_health_check_fails_without_a_quorum(self, engine):
+        last, *others = compose_up(engine)
+        for node in others:
+            assert node.stop() == 0
+        last.until("fails its health check", lambda: not last.passes_health_check())
+        result = last.inspect()["State"]["Health"]["Log"][-1]
+        assert "not ready" in result["Output"]
+        engine.podman("start", others[0].name)
+        last.until_healthy()
+
+    def test_locks_survive_down_unless_it_deletes_the_volumes(self, engine, lockstead):
+        compose_up(engine)
+        fence = hold(lockstead, "report")
+        engine.shell("docker compose -f deploy/compose.yaml down")
+        assert not engine.containers("--all")
+        compose_up(engine)
+        assert fences(lockstead, "report") == [fence]
+
+        engine.shell("docker compose -f deploy/compose.yaml down --volumes")
+        compose_up(engine)
+        assert not fences(lockstead, "report")
