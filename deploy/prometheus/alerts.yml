@@ -53,6 +53,21 @@ groups:
           summary: "{{ $labels.cluster }}: no quorum of the Lockstead voters answers; no lock is granted or renewed"
           runbook: docs/operations.md#nodes-that-do-not-answer
 
+      - alert: LocksteadClusterGone
+        # Service discovery drops the target of a pod that is deleted or pending, so no `up` is left to be 0.
+        # The alert ends after three days, even if the cluster is still gone. That outlasts a weekend.
+        # A cluster that is retired, renamed or scaled to 0 on purpose looks the same: silence the alert for it.
+        expr: |
+          max by (cluster) (max_over_time(up{job="lockstead"}[3d])) == 1
+          unless count by (cluster) (up{job="lockstead"})
+        # Longer than Prometheus needs to find its targets after a start.
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.cluster }}: all Lockstead nodes are gone from the targets of Prometheus"
+          runbook: docs/operations.md#nodes-that-do-not-answer
+
       - alert: LocksteadNoLeader
         # A majority runs, and none of it leads. If there are nodes that Prometheus does not reach, one of them may
         # lead: those that follow it are ready. An election is over within seconds.
@@ -126,7 +141,10 @@ groups:
 
       - alert: LocksteadNotScraped
         # Without this, a mistake in the scrape configuration silences all the others.
-        expr: absent(up{job="lockstead"})
+        # If there were targets before, it takes over when LocksteadClusterGone ends.
+        expr: |
+          absent(up{job="lockstead"})
+          unless on () ALERTS{alertname="LocksteadClusterGone", alertstate="firing"}
         for: 5m
         labels:
           severity: warning
@@ -220,15 +238,40 @@ groups:
           summary: "{{ $labels.cluster }}: the leader changed {{ $value | humanize }} times within an hour"
           runbook: docs/operations.md#restarts-and-changes-of-leader
 
+      - alert: LocksteadUpgradeUnfinished
+        # While no node answers, the last values count. Otherwise a stop each night would restart the week.
+        expr: |
+          max by (cluster) (lockstead_upgrade_unfinished{job="lockstead"}) == 1
+          or (
+            max by (cluster) (last_over_time(lockstead_upgrade_unfinished{job="lockstead"}[3d])) == 1
+            unless max by (cluster) (up{job="lockstead"}) == 1
+          )
+        # It is normal to keep the way back open for some days.
+        for: 7d
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: an upgrade of Lockstead has been unfinished for over a week"
+          runbook: docs/operations.md#an-unfinished-upgrade
+
   - name: lockstead-certificates
     rules:
       - alert: LocksteadCertificateExpires
-        # Enough time to notice and renew them, even over a long holiday.
-        # Public CAs renew later than that.
+        # The node says what is soon: the last fifth of the lifetime, and at most 30 days.
+        # Older nodes don't. They get 30 days, or 10 for a public CA, which renews later.
         expr: |
-          lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of!="public"} - time() < 30 * 86400
-          or lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of="public"} - time() < 10 * 86400
-        for: 1h
+          (
+            lockstead_certificate_expiry_timestamp_seconds{job="lockstead"} - time()
+            and lockstead_expires_soon{job="lockstead"} > 0
+          ) or (
+            (
+              lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of!="public"} - time() < 30 * 86400
+              or lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of="public"} - time() < 10 * 86400
+            )
+            unless lockstead_expires_soon{job="lockstead"}
+          )
+        # Short enough for a certificate that lasts an hour.
+        for: 5m
         labels:
           severity: warning
         annotations:
@@ -244,6 +287,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.cluster }}: the new certificates can't be used"
           runbook: docs/operations.md#certificates-that-are-refused
+
+      - alert: LocksteadKeyExpires
+        # Soon means the same as for certificates. All nodes count the same keys.
+        expr: max by (cluster) (lockstead_expires_soon{job="lockstead", of="key"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.cluster }}: API keys that expire soon: {{ $value }}"
+          runbook: docs/operations.md#api-keys-that-expire
 
   - name: lockstead-disk
     rules:
@@ -358,13 +411,41 @@ groups:
           runbook: docs/operations.md#limits
 
       - alert: LocksteadConnectionsNearMax
-        # Of 10,000, if the limit of file descriptors allows as many.
-        expr: lockstead_http_connections{job="lockstead"} > 8000
+        # Older nodes lack the ratio. Their limit is 10,000, if they have enough file descriptors.
+        expr: |
+          max without (limit) (lockstead_limit_used_ratio{job="lockstead", limit="connections"}) >= 0.8
+          or (
+            lockstead_http_connections{job="lockstead"} / 10000 > 0.8
+            unless ignoring (limit) lockstead_limit_used_ratio{job="lockstead", limit="connections"}
+          )
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "Lockstead node {{ $labels.instance }} of {{ $labels.cluster }} has {{ $value }} connections"
+          summary: "Lockstead node {{ $labels.instance }} of {{ $labels.cluster }} is at {{ $value | humanizePercentage }} of its limit of connections"
+          runbook: docs/operations.md#limits
+
+      - alert: LocksteadLimitNear
+        # The threshold is that of `lockstead status`. A limit of the cluster has one alert, and any other has one for
+        # each node. Locks, bytes and connections have their alerts above. For a disk, LocksteadDiskFullSoon takes over.
+        expr: |
+          max by (cluster, limit) (
+            lockstead_limit_used_ratio{job="lockstead", limit=~"jobs|job_bytes|sequences|pauses|keys|key_locks"}
+          ) >= 0.8
+          or lockstead_limit_used_ratio{
+            job="lockstead",
+            limit!~"jobs|job_bytes|sequences|pauses|keys|key_locks",
+            limit!~"locks|bytes|connections|disk"
+          } >= 0.8
+          or (
+            lockstead_limit_used_ratio{job="lockstead", limit="disk"} >= 0.8
+            unless on (cluster, instance) ALERTS{alertname="LocksteadDiskFullSoon", alertstate="firing"}
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ with $labels.instance }}{{ . }} of {{ end }}{{ $labels.cluster }}: {{ $value | humanizePercentage }} of the limit on {{ $labels.limit }} is in use"
           runbook: docs/operations.md#limits
 
       - alert: LocksteadOverloaded
@@ -388,7 +469,7 @@ groups:
           runbook: docs/operations.md#too-many-renewals
 
       - alert: LocksteadWaitingRoomFull
-        expr: lockstead_waiting_room_used_ratio{job="lockstead"} >= 0.9
+        expr: lockstead_waiting_room_used_ratio{job="lockstead"} >= 0.8
         for: 2m
         labels:
           severity: warning

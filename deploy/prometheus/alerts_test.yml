@@ -422,6 +422,37 @@ tests:
               summary: "main: Lockstead member 2 is 1001 log entries behind"
               runbook: docs/operations.md#members-out-of-reach-or-behind
 
+  - name: all pods of one cluster are gone for a while; another loses one pod, and a third replaces its only one
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="gone", instance="a:1"}
+        values: "1x4 stale _x5 1x5"
+      - series: up{job="lockstead", cluster="gone", instance="b:1"}
+        values: "1x4 stale"
+      - series: up{job="lockstead", cluster="smaller", instance="a:1"}
+        values: "1x15"
+      - series: up{job="lockstead", cluster="smaller", instance="b:1"}
+        values: "1x4 stale"
+      - series: up{job="lockstead", cluster="single", instance="a:1"}
+        values: "1x4 stale 1x10"
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 6m45s
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="LocksteadClusterGone", cluster="gone"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+    alert_rule_test:
+      - alertname: LocksteadClusterGone
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: gone}
+            exp_annotations:
+              summary: "gone: all Lockstead nodes are gone from the targets of Prometheus"
+              runbook: docs/operations.md#nodes-that-do-not-answer
+
   - name: nothing is scraped
     interval: 15s
     input_series:
@@ -894,7 +925,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
-  - name: a node is near its limit of connections
+  - name: an older node is near its limit of connections
     interval: 15s
     input_series:
       - series: up{job="lockstead", cluster="main", instance="a:1"}
@@ -912,6 +943,103 @@ tests:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
+  - name: the ratio of connections counts, and not their number
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x30"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="connections"}
+        values: "0.8x10"
+      - series: lockstead_http_connections{job="lockstead", cluster="main", instance="a:1"}
+        values: "800x10"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="b:1", limit="connections"}
+        values: "0.79x10"
+      - series: lockstead_http_connections{job="lockstead", cluster="main", instance="b:1"}
+        values: "9000x10"
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m45s
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LocksteadConnectionsNearMax", instance="a:1"}', value: 1}
+    alert_rule_test:
+      - alertname: LocksteadConnectionsNearMax
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstead, cluster: main, instance: "a:1"}
+            exp_annotations:
+              summary: "Lockstead node a:1 of main is at 80% of its limit of connections"
+              runbook: docs/operations.md#limits
+
+  - name: a limit of the cluster has one alert, any other names its node, and locks and bytes get no second alert
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x30"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="jobs"}
+        values: "0.8x6 0.5"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="b:1", limit="jobs"}
+        values: "0.8x6 0.5"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="keys"}
+        values: "0.79x7"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="memory"}
+        values: "0.8x6 0.5"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="b:1", limit="memory"}
+        values: "0.79x7"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="something_new"}
+        values: "1x6 0.5"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="locks"}
+        values: "0.9x7"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="bytes"}
+        values: "0.9x7"
+    promql_expr_test:
+      - expr: count by (alertname, limit) (ALERTS{alertstate="firing"})
+        eval_time: 4m45s
+      - expr: count by (alertname, limit) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+    alert_rule_test:
+      - alertname: LocksteadLimitNear
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main, limit: jobs}
+            exp_annotations:
+              summary: "main: 80% of the limit on jobs is in use"
+              runbook: docs/operations.md#limits
+          - exp_labels: {severity: warning, job: lockstead, cluster: main, instance: "a:1", limit: memory}
+            exp_annotations:
+              summary: "a:1 of main: 80% of the limit on memory is in use"
+              runbook: docs/operations.md#limits
+          - exp_labels: {severity: warning, job: lockstead, cluster: main, instance: "a:1", limit: something_new}
+            exp_annotations:
+              summary: "a:1 of main: 100% of the limit on something_new is in use"
+              runbook: docs/operations.md#limits
+
+  - name: the warning about a disk gives way to the critical alert, but only on that node
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x30"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="disk"}
+        values: "0.97x20"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="b:1", limit="disk"}
+        values: "0.8x20"
+      - series: lockstead_disk_free_bytes{job="lockstead", cluster="main", instance="a:1"}
+        values: "3x20"
+      - series: lockstead_disk_capacity_bytes{job="lockstead", cluster="main", instance="a:1"}
+        values: "100x20"
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LocksteadLimitNear", instance="a:1"}', value: 1}
+          - {labels: '{alertname="LocksteadLimitNear", instance="b:1"}', value: 1}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="LocksteadDiskFullSoon", instance="a:1"}', value: 1}
+          - {labels: '{alertname="LocksteadLimitNear", instance="b:1"}', value: 1}
+
   - name: one node is overloaded for long, one has short peaks, and the waiting room of a third fills up
     interval: 15s
     input_series:
@@ -922,7 +1050,7 @@ tests:
       - series: lockstead_queue_delay_seconds{job="lockstead", cluster="main", instance="b:1"}
         values: "0x20 2x6 0x20 2x6 0x50"
       - series: lockstead_waiting_room_used_ratio{job="lockstead", cluster="main", instance="c:1"}
-        values: "0.89x30 0.95x20 0.5x50"
+        values: "0.79x30 0.8x20 0.5x50"
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 9m
@@ -1012,7 +1140,7 @@ tests:
         eval_time: 15m30s
         exp_samples: [{labels: '{alertname="LocksteadHoldsExpire", cluster="many"}', value: 1}]
 
-  - name: a certificate that is not renewed
+  - name: a certificate of an older node is not renewed
     interval: 1m
     input_series:
       - series: up{job="lockstead", cluster="main", instance="a:1"}
@@ -1022,12 +1150,70 @@ tests:
       - series: lockstead_certificate_expiry_timestamp_seconds{job="lockstead", cluster="main", instance="a:1", of="ca"}
         values: "315360000x200"
     promql_expr_test:
-      # 30 days before the end, and an hour after that.
+      # 30 days before the end, and five minutes after that.
       - expr: ALERTS{alertstate="firing"}
-        eval_time: 1h59m
+        eval_time: 1h5m
       - expr: count by (alertname, of) (ALERTS{alertstate="firing"})
         eval_time: 2h2m
         exp_samples: [{labels: '{alertname="LocksteadCertificateExpires", of="node"}', value: 1}]
+
+  - name: a certificate that lasts an hour is renewed late, and a CA that lasts a week is fine
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x70"
+      - series: lockstead_certificate_expiry_timestamp_seconds{job="lockstead", cluster="main", instance="a:1", of="node"}
+        values: "3600x55 6900x14"
+      - series: lockstead_expires_soon{job="lockstead", cluster="main", instance="a:1", of="node"}
+        values: "0x47 1x7 0x14"
+      - series: lockstead_certificate_expiry_timestamp_seconds{job="lockstead", cluster="main", instance="a:1", of="ca"}
+        values: "604800x70"
+      - series: lockstead_expires_soon{job="lockstead", cluster="main", instance="a:1", of="ca"}
+        values: "0x70"
+    promql_expr_test:
+      - expr: count by (alertname, of) (ALERTS{alertstate="firing"})
+        eval_time: 52m
+      - expr: count by (alertname, of) (ALERTS{alertstate="firing"})
+        eval_time: 53m
+        exp_samples:
+          - {labels: '{alertname="LocksteadCertificateExpires", of="node"}', value: 1}
+      - expr: count by (alertname, of) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+    alert_rule_test:
+      - alertname: LocksteadCertificateExpires
+        eval_time: 53m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstead, cluster: main, instance: "a:1", of: node}
+            exp_annotations:
+              summary: "a:1 of main: a certificate (node) expires in 7m 0s"
+              runbook: docs/operations.md#certificates-that-expire
+
+  - name: two API keys expire soon, until they are revoked
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x30"
+      - series: lockstead_expires_soon{job="lockstead", cluster="main", instance="a:1", of="key"}
+        values: "0 2x6 0"
+      - series: lockstead_expires_soon{job="lockstead", cluster="main", instance="b:1", of="key"}
+        values: "0 2x6 0"
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 5m45s
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LocksteadKeyExpires", cluster="main"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+    alert_rule_test:
+      - alertname: LocksteadKeyExpires
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: main}
+            exp_annotations:
+              summary: "main: API keys that expire soon: 2"
+              runbook: docs/operations.md#api-keys-that-expire
 
   - name: a public certificate whose successor is refused
     interval: 1m
@@ -1040,6 +1226,8 @@ tests:
         values: "0x100 1x100"
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
+        eval_time: 1h5m
+      - expr: ALERTS{alertname="LocksteadCertificatesRefused", alertstate="firing"}
         eval_time: 1h44m
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 2h2m

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.needs(Debian("strace"), PROMETHEUS)
 DEPLOY = under_test().tree / "deploy"
 ALERTS = DEPLOY / "prometheus/alerts.yml"
 DEADLOCK_ALERT = DEPLOY / "prometheus/deadlock-alert.yml"
-ALERT_TESTS = DEPLOY / "prometheus/alerts_test.yml"
+ALERT_TESTS = DEPLOY / "prometheus/alerts_test.yml", DEPLOY / "prometheus/alerts_days_test.yml"
 DASHBOARD = DEPLOY / "grafana/lockstead.json"
 METRIC = "(?:lockstead|process)_[a-z_]+"
 LABELS_FROM_PROMETHEUS = {"job", "cluster", "instance"}
@@ -41,8 +41,9 @@ def test_a_malformed_alert_is_found(tmp_path):
 
 
 @pytest.mark.full
-def test_the_alerts_fire_when_they_should_and_not_before():
-    run("promtool", "test", "rules", ALERT_TESTS)
+@for_each(*ALERT_TESTS)
+def test_the_alerts_fire_when_they_should_and_not_before(file):
+    run("promtool", "test", "rules", file)
 
 
 @for_each(ALERTS, DEADLOCK_ALERT)
@@ -113,7 +114,7 @@ def as_rules(dashboard: str) -> str:
 
 
 def untested_alerts(rules: str) -> list[str]:
-    tests = ALERT_TESTS.read_text()
+    tests = "".join(file.read_text() for file in ALERT_TESTS)
     return [alert for alert in re.findall(r"(?m)^ +- alert: (.*)", rules) if alert not in tests]
 
 
