@@ -4,7 +4,7 @@ description: "Lockstead: locks between programs on different machines, kept by a
 type: application
 version: 0.5.0
 appVersion: "0.5.0"
-# Older versions don't delete the claims of removed pods.
+# Older versions lack persistentVolumeClaimRetentionPolicy.
 kubeVersion: ">=1.27.0-0"
 keywords: [lock, leader-election, raft]
 annotations:

@@ -1,6 +1,6 @@
 # The manual is docs/kubernetes.md in Lockstead's repository.
 
-# 1, 3, 5 or 7. Change it with `helm upgrade`, never with `kubectl scale`: the volumes of removed pods are deleted.
+# 1, 3, 5 or 7. Change it with `helm upgrade`. Use `kubectl scale` only to go to 0 and back.
 # A release can't be scaled to or from 1.
 replicas: 3
 
@@ -36,6 +36,9 @@ tls:
   nodeSecret: ""
   # With secret: a Secret with ca.crt and tls-combined.pem, the administrator's certificate and private key.
   adminSecret: ""
+  # A Secret with tls-combined.pem: a certificate of a public CA, its chain and its private key. Clients that call one of
+  # its names get this certificate, so use names that no client with LOCKSTEAD_CA calls.
+  publicSecret: ""
 
 # API keys by name. They are applied after each install and upgrade.
 keys: {}
@@ -45,8 +48,9 @@ keys: {}
 #    overlap: 24h                   # optional: how long the old secret works after a change
 #    existingSecret: billing-locks  # optional: your Secret, with the entry `key`. Default: the chart makes one
 
-# Each node's volume. An upgrade can't change it.
+# Each node's volume. An upgrade alone can't change it: see docs/kubernetes.md#memory-and-disk.
 storage:
+  # Enough for 450 MiB of held locks. All that the default --bytes-max allows needs 5Gi.
   size: 2Gi
   # Default: the cluster's default class.
   className: ""
@@ -87,10 +91,14 @@ clusterDomain: cluster.local
 # "[::]" if pods have IPv6 addresses.
 listen: 0.0.0.0
 
+# The --leader-priority of each pod, by ordinal. With [1, 1, 0], the third leads only while no other can. Default: 1.
+leaderPriorities: []
+
 # More options of `lockstead serve`, as in ["--ttl-max-ms=3600000", "--log-format=json"].
 extraArgs: []
 
-# No CPU limit, because a throttled leader delays every renewal. Memory grows with the number of held locks.
+# No CPU limit, because a throttled leader delays every renewal.
+# This memory is enough for 80,000 held locks. A node warns of its memory only if you set limits.memory.
 resources:
   requests:
     cpu: 100m

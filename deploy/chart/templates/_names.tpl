@@ -44,6 +44,20 @@ labels:
 {{ ternary "one-node" "several-nodes" (eq (int .Values.replicas) 1) }}
 {{- end -}}
 
+{{/*
+How many ordinals may be members before this upgrade, or 0 without a StatefulSet. `kubectl scale` can raise this number,
+but not lower it. Older charts have no annotation, so their list of nodes counts.
+*/}}
+{{- define "lockstead.replicasBefore" -}}
+{{- $name := include "lockstead.name" . -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $listed := lookup "v1" "ConfigMap" $.Release.Namespace $name | dig "data" "join" "" | splitList "," | len -}}
+{{- max .spec.replicas (dig "metadata" "annotations" "lockstead/replicas" $listed .) -}}
+{{- else -}}
+0
+{{- end -}}
+{{- end -}}
+
 {{- define "lockstead.scheme" -}}
 {{ ternary "http" "https" (eq .Values.tls.source "none") }}
 {{- end -}}

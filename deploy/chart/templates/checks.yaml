@@ -17,6 +17,9 @@
 {{- if and (eq $tls.source "none") .Values.keys }}
   {{- fail "keys need TLS: with tls.source=none the nodes check no keys." }}
 {{- end }}
+{{- if and (eq $tls.source "none") $tls.publicSecret }}
+  {{- fail "tls.publicSecret needs TLS, but tls.source is none." }}
+{{- end }}
 {{- if has "admin.lockstead" ($tls.extraNames | default list | join " " | lower | splitList " ") }}
   {{- fail "tls.extraNames can't have admin.lockstead: every node would be an administrator." }}
 {{- end }}
@@ -50,6 +53,9 @@
 {{- range .Values.extraArgs }}
   {{- if regexMatch (printf "^--(%s|config)(=|$)" $own) . }}
     {{- fail (printf "extraArgs can't have %s: the chart decides how a node finds its place in the cluster." .) }}
+  {{- end }}
+  {{- if and $.Values.leaderPriorities (hasPrefix "--leader-priority" .) }}
+    {{- fail (printf "extraArgs can't have %s: it would override leaderPriorities." .) }}
   {{- end }}
   {{- if hasPrefix "--redis-" . }}
     {{- fail (printf "extraArgs can't have %s: set redis.port and redis.defaultTtl." .) }}
@@ -87,17 +93,22 @@
   {{- if ne $source $tls.source }}
     {{- fail (printf "An upgrade can't change tls.source from %s, because old and new nodes would refuse each other. Uninstall the release and install it again: the data stays." $source) }}
   {{- end }}
+  {{- $before := include "lockstead.replicasBefore" . | int }}
   {{- /* Pods may join between the hook and their deletion. The rest must be a quorum even then. */}}
-  {{- if and (eq $replicas 3) (gt (int $running.spec.replicas) 5) }}
-    {{- fail (printf "Scale down from %d to %d in two steps: first to 5." (int $running.spec.replicas) $replicas) }}
+  {{- if and (eq $replicas 3) (gt $before 5) }}
+    {{- fail (printf "Scale down from %d to %d in two steps: first to 5." $before $replicas) }}
+  {{- end }}
+  {{- if and (gt $before $replicas) (lt (int $running.spec.replicas) $replicas) }}
+    {{- fail (printf "No member can be removed while the StatefulSet is scaled to %d. Upgrade with replicas=%d first, and add --reuse-values." (int $running.spec.replicas) $before) }}
   {{- end }}
   {{- $admin := include "lockstead.adminSecret" . }}
-  {{- if and (gt (int $running.spec.replicas) $replicas) (ne $source "none") (not (lookup "v1" "Secret" $namespace $admin)) }}
-    {{- fail (printf "Scaling down needs the Secret %s, which is missing. Upgrade with replicas=%d first, and add --reuse-values." $admin (int $running.spec.replicas)) }}
+  {{- if and (gt $before $replicas) (ne $source "none") (not (lookup "v1" "Secret" $namespace $admin)) }}
+    {{- fail (printf "Scaling down needs the Secret %s, which is missing. Upgrade with replicas=%d first, and add --reuse-values." $admin $before) }}
   {{- end }}
+  {{- /* Only the cluster knows whether such a node is still a member, so the advice leaves its claim to the hooks. */}}
   {{- range $ordinal, $claim := $claims }}
-    {{- if and (ge (int $ordinal) (int $running.spec.replicas)) (lt (int $ordinal) $replicas) }}
-      {{- fail (printf "The claim %s has the data of a removed node. Wait until it is gone, or delete it, before you scale up." $claim.metadata.name) }}
+    {{- if and (ge (int $ordinal) $before) (lt (int $ordinal) $replicas) }}
+      {{- fail (printf "The claim %s is left from a scale-down that did not finish. To finish it, upgrade with replicas=%d and --reuse-values. If the cluster has no quorum, run `kubectl scale` with --replicas=%d instead." $claim.metadata.name $before $replicas) }}
     {{- end }}
   {{- end }}
 {{- else }}

@@ -10,8 +10,8 @@ A release of one node has no such hook: applied over a larger one by mistake, it
 */ -}}
 {{- $replicas := int .Values.replicas }}
 {{- if has $replicas (list 3 5) }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "lockstead.name" .) }}
-{{- $shrinks := gt (dig "spec" "replicas" 0 $running | int) $replicas }}
+{{- $before := include "lockstead.replicasBefore" . | int }}
+{{- $shrinks := gt $before $replicas }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -45,4 +45,53 @@ spec:
       volumes:
         {{- include "lockstead.adminVolume" . | nindent 8 }}
       {{- end }}
+
+{{- /*
+The hooks that delete the claims of those members, because a removed node can't start on its old data.
+
+Each is a placeholder with the name of a claim. Helm deletes the real claim to make room for it, and then deletes the
+placeholder. So no pod needs rights in Kubernetes. Helm runs hooks by weight and stops at the first failure, so a claim
+is deleted only after the Job above has succeeded. Never give these hooks an event that the Job lacks.
+
+An upgrade sees which claims there are. A rollback can't, so it covers one step down, which is two ordinals.
+
+The output of `helm template` has no placeholders, because `kubectl apply` would take them for real claims. Only there
+does the lookup of a list return nothing at all. Helm needs the right to list Jobs anyway.
+*/}}
+{{- if lookup "batch/v1" "Job" .Release.Namespace "" }}
+{{- range $ordinal := untilStep $replicas 7 1 }}
+{{- $claim := printf "data-%s-%d" (include "lockstead.name" $) $ordinal }}
+{{- $events := list }}
+{{- if or (lt $ordinal $before) (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim) }}
+  {{- $events = append $events "post-upgrade" }}
+{{- end }}
+{{- if lt $ordinal (add $replicas 2) }}
+  {{- $events = append $events "post-rollback" }}
+{{- end }}
+{{- if $events }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $claim }}
+  namespace: {{ quote $.Release.Namespace }}
+  # If Helm is interrupted, the placeholder stays until the next upgrade, and must pass checks.yaml.
+  labels:
+    {{- include "lockstead.labels" $ | nindent 4 }}
+    lockstead/size: {{ include "lockstead.size" $ }}
+  annotations:
+    lockstead/cluster-domain: {{ quote $.Values.clusterDomain }}
+    helm.sh/hook: {{ join "," $events }}
+    helm.sh/hook-weight: "2"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  accessModes: [ReadWriteOnce]
+  # There is no such class, so no volume is made or bound.
+  storageClassName: lockstead-placeholder
+  resources:
+    requests:
+      storage: 1Gi
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -1,6 +1,7 @@
 {{- $name := include "lockstead.name" . }}
 {{- $tls := ne .Values.tls.source "none" }}
 {{- $several := gt (int .Values.replicas) 1 }}
+{{- $podOptions := or .Values.restore.secret .Values.leaderPriorities }}
 {{- $scheme := include "lockstead.scheme" . | upper }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -8,14 +9,16 @@ metadata:
   {{- include "lockstead.metadata" (list . "") | nindent 2 }}
   annotations:
     lockstead/tls-source: {{ .Values.tls.source }}
+    # `kubectl scale` changes spec.replicas, but removes no member.
+    lockstead/replicas: {{ int .Values.replicas | quote }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ $name }}-nodes
   # No node is ready until a quorum runs.
   podManagementPolicy: Parallel
   persistentVolumeClaimRetentionPolicy:
-    # A removed node can't start on its old data.
-    whenScaled: Delete
+    # A pod that is scaled away may still be a member. scale-down.yaml deletes the claims of those that are not.
+    whenScaled: Retain
     whenDeleted: Retain
   selector:
     matchLabels:
@@ -30,7 +33,12 @@ spec:
         {{- with .Values.podLabels }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-      {{- with .Values.podAnnotations }}
+      {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
+      {{- with .Values.leaderPriorities }}
+      {{- /* A node reads its priority only at its start, so a change must restart it. */}}
+      {{- $_ := set $annotations "lockstead/leader-priorities" (toJson .) }}
+      {{- end }}
+      {{- with $annotations }}
       annotations: {{ toJson . }}
       {{- end }}
     spec:
@@ -73,7 +81,9 @@ spec:
             {{- end }}
             {{- if .Values.restore.secret }}
             - --bootstrap
-            - --config=/restore/$(POD_NAME).toml
+            {{- end }}
+            {{- if $podOptions }}
+            - --config=/options/$(POD_NAME).toml
             {{- end }}
             {{- with (.Values.redis).port }}
             - --redis-listen={{ $.Values.listen }}:{{ int . }}
@@ -125,19 +135,38 @@ spec:
             {{- if $tls }}
             - {name: tls, mountPath: /tls, readOnly: true}
             {{- end }}
+            {{- if $podOptions }}
+            - {name: options, mountPath: /options, readOnly: true}
+            {{- end }}
             {{- if .Values.restore.secret }}
-            - {name: restore, mountPath: /restore, readOnly: true}
             - {name: backup, mountPath: /backup, readOnly: true}
             {{- end }}
-      {{- if or $tls .Values.restore.secret }}
+      {{- if or $tls $podOptions }}
       volumes:
-        {{- if $tls }}
+        {{- if .Values.tls.publicSecret }}
+        - name: tls
+          projected:
+            defaultMode: 288 # 0440
+            sources:
+              - secret:
+                  name: {{ include "lockstead.nodeSecret" . | quote }}
+                  items:
+                    {{- range list "ca.crt" "tls.crt" "tls.key" }}
+                    - {key: {{ . }}, path: {{ . }}}
+                    {{- end }}
+              - secret:
+                  name: {{ quote .Values.tls.publicSecret }}
+                  items:
+                    - {key: tls-combined.pem, path: public.pem}
+        {{- else if $tls }}
         {{- include "lockstead.secretVolume" (list "tls" (include "lockstead.nodeSecret" .) "ca.crt" "tls.crt" "tls.key") | nindent 8 }}
         {{- end }}
         {{- with .Values.restore.secret }}
         {{- include "lockstead.secretVolume" (list "backup" . "backup") | nindent 8 }}
-        - name: restore
-          configMap: {name: {{ $name }}-restore}
+        {{- end }}
+        {{- if $podOptions }}
+        - name: options
+          configMap: {name: {{ $name }}-options}
         {{- end }}
       {{- end }}
   volumeClaimTemplates:

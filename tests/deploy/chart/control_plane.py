@@ -163,6 +163,11 @@ class Release:
         names = [claim["metadata"]["name"] for claim in self.api.list("persistentvolumeclaims", self.namespace)]
         return sorted(int(name.rsplit("-", 1)[1]) for name in names if name.startswith("data-"))
 
+    def scale(self, replicas):
+        """Scales the StatefulSet without Helm, as a night-time scaler does."""
+        self.kubectl("scale", f"statefulset/{self.name}", f"--replicas={replicas}")
+        wait_for(f"{replicas} pods", lambda: len(self.pods()) == replicas)
+
     def uninstall(self):
         self.helm("uninstall")
         wait_for("the pods to go", lambda: not self.pods())

@@ -232,7 +232,11 @@ class Pod:
         for volume in self.spec.get("volumes", []):
             name = volume["name"]
             if "secret" in volume:
-                self._fill_secret(name, volume["secret"])
+                source = volume["secret"]
+                self._fill_secrets(name, [source | {"name": source["secretName"]}], source["defaultMode"])
+            elif "projected" in volume:
+                sources = [source["secret"] for source in volume["projected"]["sources"]]
+                self._fill_secrets(name, sources, volume["projected"]["defaultMode"])
             elif "configMap" in volume:
                 self._fill_config_map(name, volume["configMap"])
             elif "persistentVolumeClaim" in volume:
@@ -252,10 +256,14 @@ class Pod:
         folder.chmod(0o2775)
         self.volumes[name] = folder
 
-    def _fill_secret(self, name, source):
-        if data := self.kubelet.secrets.get((self.namespace, source["secretName"])):
-            contents = {item["path"]: base64.b64decode(data[item["key"]]) for item in source["items"]}
-            self._write(name, contents, source["defaultMode"])
+    def _fill_secrets(self, name, sources, mode):
+        contents = {}
+        for source in sources:
+            data = self.kubelet.secrets.get((self.namespace, source["name"]))
+            if not data:
+                return
+            contents |= {item["path"]: base64.b64decode(data[item["key"]]) for item in source["items"]}
+        self._write(name, contents, mode)
 
     def _fill_config_map(self, name, source):
         if found := self.api.get("configmaps", self.namespace, source["name"]):

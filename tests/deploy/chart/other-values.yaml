@@ -1,6 +1,6 @@
 # Each value that no other variant in test_api.py sets.
 image: {repository: registry.example.com/lockstead, tag: "1", pullPolicy: Always, pullSecrets: [registry]}
-tls: {extraNames: [locks.example.com], extraIPs: [192.0.2.1], days: 90}
+tls: {extraNames: [locks.example.com], extraIPs: [192.0.2.1], days: 90, publicSecret: "1"}
 keys:
   "1": {allow: ["read:a: b", "acquire:$(POD_NAME)"], locksMax: 10000000, overlap: 0}
   a-name-that-is-as-long-as-a-name-may-get: {allow: ["admin:*"], overlap: 1h 30m}
@@ -10,6 +10,7 @@ service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}
 redis: {port: 6380, defaultTtl: 1m 30s}
 clusterDomain: example.org
 listen: "[::]"
+leaderPriorities: [2, 0]
 extraArgs: [--ttl-max-ms, "3600000"]
 resources: {limits: {memory: 1Gi}}
 antiAffinity: preferred

@@ -1,8 +1,9 @@
-"""The chart against a real API server and its controllers, with Helm 4 and Helm 3. No pod runs, so no hook does."""
+"""The chart against a real API server and its controllers, with Helm 4 and Helm 3. No pod runs."""
 
 import itertools
 import json
 import re
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -94,6 +95,43 @@ def accepted(release, *values):
 def install(release, *values, replicas=3):
     release.helm("install", "--no-hooks", f"replicas={replicas}", *values)
     wait_for("the pods", lambda: len(release.pods()) == replicas)
+
+
+def install_older(release, commit, folder, replicas):
+    run("git", "-C", ROOT, "archive", "--output", folder / "old.tar", commit, "deploy")
+    run("tar", "-xf", "old.tar", cwd=folder)
+    old = [release.release, folder / "deploy/chart", "-n", release.namespace, f"--set=replicas={replicas}"]
+    run(release.program, "install", "--no-hooks", *old)
+    wait_for("the pods", lambda: len(release.pods()) == replicas)
+
+
+def with_hooks(release, *words, jobs):
+    """Runs Helm, and lets its scale-down Jobs succeed or fail, as the booleans in `jobs` say."""
+    seen = {pod["metadata"]["uid"] for pod in release.api.list("pods", release.namespace)}
+
+    def new_pods():
+        pods = [pod["metadata"] for pod in release.api.list("pods", release.namespace)]
+        return [pod for pod in pods if "job-name" in pod["labels"] and pod["uid"] not in seen]
+
+    with ThreadPoolExecutor() as pool:
+        helm = pool.submit(release.helm, *words, check=all(jobs))
+        for succeeds in jobs:
+            wait_for("the pod of a hook", lambda: helm.done() or new_pods())
+            assert not helm.done(), helm.result()
+            [pod] = new_pods()
+            seen.add(pod["uid"])
+            if not succeeds:
+                no_retries = {"spec": {"backoffLimit": 0}}
+                release.api.call("PATCH", "jobs", release.namespace, pod["labels"]["job-name"], no_retries)
+            status = {"status": {"phase": "Succeeded" if succeeds else "Failed"}}
+            release.api.call("PATCH", "pods", release.namespace, f"{pod['name']}/status", status)
+        assert (helm.result().returncode == 0) == all(jobs)
+
+
+def lasting_claims(release):
+    """The UIDs of the claims, in the order of their names, without those that Kubernetes is about to delete."""
+    claims = [claim["metadata"] for claim in release.api.list("persistentvolumeclaims", release.namespace)]
+    return [claim["uid"] for claim in claims if not claim.keys() & {"deletionTimestamp", "ownerReferences"}]
 
 
 def node_of(release):
@@ -191,6 +229,9 @@ def test_odd_release_names_get_valid_names_of_their_own(release):
         ("extraArgs={--node-id=1}", "can't have --node-id"),
         ("extraArgs={--holders-are-dead}", "can't have --holders-are-dead"),
         ("extraArgs={--redis-listen=0.0.0.0:6379}", "set redis.port"),
+        ("tls.source=none,tls.publicSecret=ours", "needs TLS"),
+        ("leaderPriorities={1,-1}", "minimum"),
+        ("leaderPriorities={0},extraArgs={--leader-priority=2}", "would override leaderPriorities"),
         ("redis.port=7501", "neither 7401 nor 7501"),
         ("redis.port=379", "1024 or higher"),
         ("redis.defaultTtl=10m", "needs redis.port"),
@@ -264,8 +305,7 @@ def test_the_ca_and_the_keys_last_over_upgrade_rollback_and_reinstall(release):
     assert all(lasting)
     release.helm("upgrade", "--no-hooks", "replicas=5")
     assert secrets("ca-key", "ca", "key-jobs", "node", "admin") == lasting + certificates
-    release.helm("rollback", "--no-hooks")
-    wait_for("two claims to go", lambda: release.claims() == [0, 1, 2])
+    with_hooks(release, "rollback", jobs=[True, True])
     release.uninstall()
     assert release.claims() == [0, 1, 2]
     install(release, KEY)
@@ -330,7 +370,7 @@ def test_without_lookup_the_server_refuses_to_scale_to_or_from_one_node(release,
 def test_members_are_removed_before_an_upgrade_only_if_it_shrinks_and_before_every_rollback(release):
     def events(*values):
         manifests = release.helm("upgrade", "--dry-run=server", *values).stdout
-        return set(re.search("helm.sh/hook: (.+)", manifests)[1].split(","))
+        return set(re.search(r"(?s)kind: Job.*?helm.sh/hook: (\S+)", manifests)[1].split(","))
 
     install(release, replicas=5)
     assert events() == {"post-upgrade", "pre-rollback", "post-rollback"}
@@ -385,10 +425,7 @@ def test_without_lookup_the_cluster_exists_until_the_values_deny_it(release, opt
 @pytest.mark.parametrize("replicas", [1, 3])
 def test_a_pod_can_restart_and_creates_no_cluster_during_a_rollback_to_an_older_chart(release, replicas, tmp_path):
     # The chart of 0.2.0.
-    run("git", "-C", ROOT, "archive", "--output", tmp_path / "old.tar", "df7ef9a", "deploy")
-    run("tar", "-xf", "old.tar", cwd=tmp_path)
-    old = [release.release, tmp_path / "deploy/chart", "-n", release.namespace, f"--set=replicas={replicas}"]
-    run(release.program, "install", "--no-hooks", *old)
+    install_older(release, "df7ef9a", tmp_path, replicas)
     assert "After a rollback to the older chart" in release.helm("upgrade", "--no-hooks", "existingCluster=true").stdout
     node = node_of(release)
     release.helm("rollback", "--no-hooks")
@@ -413,9 +450,67 @@ def test_changes_that_the_nodes_would_not_survive_are_refused(release):
     assert "needs empty volumes" in release.refusal("install", "replicas=7,restore.secret=backup,restore.keys=keep")
 
 
-def test_scaling_up_is_refused_while_a_removed_node_still_has_its_claim(release):
+@both_helms
+@pytest.mark.parametrize("replicas", [1, 5])
+def test_scaling_to_zero_keeps_the_claims_also_with_an_upgrade_meanwhile(release, replicas, tmp_path):
+    # The chart of 0.4.0, which let Kubernetes delete them.
+    install_older(release, "9f7ba7ec", tmp_path, replicas)
+    claims = lasting_claims(release)
+    assert len(claims) == replicas
+    release.helm("upgrade", "--no-hooks")
+    release.scale(0)
+    assert lasting_claims(release) == claims
+    if replicas == 5:
+        assert "Upgrade with replicas=5 first" in release.refusal("upgrade", "replicas=3")
+    with_hooks(release, "upgrade", jobs=[True] if replicas == 5 else [])
+    wait_for("the pods", lambda: len(release.pods()) == replicas)
+    assert lasting_claims(release) == claims
+
+
+def test_helm_4_must_be_forced_after_a_scaler_that_patches_the_statefulset(release):
     install(release, replicas=5)
-    hold = {"metadata": {"finalizers": ["example.com/slow"]}}
-    release.api.call("PATCH", "pods", release.namespace, f"{release.name}-4", hold)
+    release.api.call("PATCH", "statefulsets", release.namespace, release.name, {"spec": {"replicas": 0}})
+    wait_for("the pods to go", lambda: not release.pods())
+    assert "conflict" in release.refusal("upgrade", "--no-hooks")
+    release.helm("upgrade", "--no-hooks", "--force-conflicts")
+    wait_for("the pods", lambda: len(release.pods()) == 5)
+
+
+@both_helms
+def test_claims_are_deleted_only_after_their_members_are_removed(release):
+    install(release, replicas=5)
+    claims = lasting_claims(release)
+    with_hooks(release, "upgrade", "replicas=3", jobs=[False])
+    with_hooks(release, "upgrade", "replicas=3", jobs=[True, False])
     release.helm("upgrade", "--no-hooks", "replicas=3")
-    assert "has the data of a removed node" in release.refusal("upgrade", "replicas=5")
+    with_hooks(release, "rollback", jobs=[True, False])
+    # Helm leaves that rollback pending.
+    release.helm("rollback", "4", "--no-hooks")
+    assert lasting_claims(release) == claims
+    assert "To finish it, upgrade with replicas=3" in release.refusal("upgrade", "replicas=5")
+
+    with_hooks(release, "upgrade", "replicas=3", jobs=[True])
+    assert release.claims() == [0, 1, 2]
+    release.scale(0)
+    assert lasting_claims(release) == claims[:3]
+
+
+@both_helms
+def test_without_lookup_no_placeholder_can_become_a_claim(release):
+    assert "lockstead-placeholder" in release.helm("install", "--dry-run=server").stdout
+    assert "PersistentVolumeClaim" not in accepted(release)
+
+
+@both_helms
+def test_a_new_statefulset_with_larger_volumes_keeps_the_pods_and_the_claims(release):
+    def owned_pods():
+        return {pod["metadata"]["uid"] for pod in release.pods().values() if pod["metadata"].get("ownerReferences")}
+
+    install(release)
+    pods = owned_pods()
+    claims = lasting_claims(release)
+    assert "updates to statefulset spec" in release.refusal("upgrade", "--no-hooks", "storage.size=5Gi")
+    release.kubectl("delete", f"statefulset/{release.name}", "--cascade=orphan")
+    with_hooks(release, "upgrade", "storage.size=5Gi", jobs=[True])
+    wait_for("the StatefulSet to adopt the pods", lambda: owned_pods() == pods)
+    assert lasting_claims(release) == claims

@@ -195,7 +195,8 @@ def test_a_lock_stays_held_through_restarts_a_lost_volume_and_scaling(cluster, c
             five = cluster.settled(5)
 
         with step("5 -> 3, with the leader among those that go"):
-            cluster.admin("member", "transfer", five[4])
+            # On a busy machine the outcome may be unknown. The command then says to repeat it.
+            wait_for("the transfer", lambda: cluster.admin("member", "transfer", five[4], check=False).returncode == 0)
             cluster.helm("upgrade", "replicas=3")
             assert cluster.settled(3) == three
 
@@ -365,3 +366,47 @@ def test_a_cluster_without_tls_scales_down(cluster):
     with lockstead.Client(f"http://{cluster.host}:7401").lock("jobs/plain", ttl=TTL_S):
         cluster.helm("upgrade", "replicas=3")
         cluster.settled(3)
+
+
+def test_a_lock_outlasts_scaling_to_zero_also_with_an_upgrade_meanwhile(cluster):
+    cluster.install(KEY)
+    founders = cluster.settled(3)
+    token = cluster.client().acquire("jobs/kept", ttl=600)
+    cluster.scale(0)
+    cluster.scale(3)
+    assert cluster.settled(3) == founders
+    cluster.scale(0)
+    cluster.helm("upgrade", "extraArgs={--log-format=json}")
+    assert cluster.settled(3) == founders
+    cluster.client().renew("jobs/kept", token)
+
+
+def test_a_removed_member_joins_again_on_an_empty_volume(cluster):
+    cluster.install()
+    founders = cluster.settled(3)
+    cluster.helm("upgrade")
+    cluster.admin("member", "remove", founders[1])
+    cluster.lose_volume(1)
+    assert cluster.settled(3)[1] != founders[1]
+    cluster.admin("status", "--wait", "2m")
+
+
+def test_the_preferred_pod_leads_and_a_public_certificate_is_served(cluster):
+    def leader():
+        done = cluster.admin("status", "--json", check=False)
+        return done.returncode == 0 and json.loads(done.stdout)["leader"]
+
+    name = "locks.example.com"
+    # Not by `lockstead cert new`, which adds localhost. The administrator calls that name, and trusts another CA.
+    request = f"req -x509 -newkey rsa:2048 -noenc -keyout - -subj /CN={name} -addext subjectAltName=DNS:{name}"
+    public = run("openssl", *request.split(), "-addext", "basicConstraints=CA:FALSE").stdout.encode()
+    cluster.api.put_secret(cluster.namespace, "public", {"tls-combined.pem": public})
+    cluster.install("tls.publicSecret=public", "leaderPriorities={0,0}")
+    voters = cluster.settled(3)
+    wait_for("the third pod to lead", lambda: leader() == voters[2])
+    context = ssl.create_default_context(cafile=cluster.file("public.pem", public))
+    context.wrap_socket(socket.create_connection((cluster.host, 7401), 10), server_hostname=name).close()
+
+    cluster.helm("upgrade", "leaderPriorities={2}")
+    cluster.settled(3)
+    wait_for("the first pod to lead", lambda: leader() == voters[0])
