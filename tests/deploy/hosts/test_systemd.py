@@ -1,96 +1,49 @@
 """The commands of docs/deploy.md as they are printed, on hosts with systemd and host names. Each test gets new hosts."""
 
-import os
 import re
 import shutil
 import subprocess
-from collections.abc import Iterator
-from contextlib import chdir, contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
-from tests.deploy.hosts.machines import Network, new_network
-from tests.support.examples.blocks import BLOCK
-from tests.support.expect import Unexpected, eventually
-from tests.support.product import under_test
-from tests.support.sandbox import SANDBOX_TOOLS
-from tests.support.tools import Debian
-
-HOST_PROGRAMS = Debian(
-    "/usr/lib/openssh/sftp-server=openssh-sftp-server", "pgrep=procps", "scp=openssh-client", "systemctl=systemd"
+from tests.deploy.hosts.administrator import (
+    HOSTS,
+    TTL_SECONDS,
+    attempt,
+    commands_in,
+    holding,
+    install_package,
+    on_host,
+    printed,
+    run,
 )
-pytestmark = [pytest.mark.full, pytest.mark.needs(*SANDBOX_TOOLS, HOST_PROGRAMS)]
+from tests.deploy.hosts.machines import HOST_TOOLS, Network
+from tests.support.expect import eventually
+from tests.support.product import under_test
 
-HOSTS = ["n1.example", "n2.example", "n3.example"]
+pytestmark = [pytest.mark.full, pytest.mark.needs(*HOST_TOOLS)]
+
 SINGLE = "single.example"
 UMASKS = ["022", "027", "077", "002"]
-# The files that dpkg unpacks, and then the package's own script. A host's /usr is read-only, so dpkg can't run there.
-PACKAGE = """install -m 755 lockstead /usr/local/bin
-install -m 644 deploy/lockstead.service /etc/systemd/system
-install -D -m 644 deploy/lockstead.toml /etc/lockstead/lockstead.toml
-sh deploy/packaging/deb/postinst configure
-"""
-TTL_SECONDS = 10
 CHECK = "lockstead serve --check --config /etc/lockstead/lockstead.toml"
-AS_ADMIN = ". cluster/admin/env.sh; "
-
-
-@pytest.fixture
-def network(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Network]:
-    with new_network(tmp_path) as network, chdir(tmp_path):
-        (network.programs / "lockstead").symlink_to(program)
-        monkeypatch.setenv("PATH", str(network.programs), prepend=os.pathsep)
-        yield network
-    # pytest shows this only if the test has failed.
-    for log in sorted(tmp_path.glob("*/node.log")):
-        print(f"--- {log.parent.name}", *log.read_text().splitlines()[-15:], sep="\n")
-
-
-def printed(heading: str) -> str:
-    """The first block under a heading of the page."""
-    return BLOCK.search((under_test().tree / "docs/deploy.md").read_text().partition(f"# {heading}\n")[2])[3]
-
-
-def run(commands: str) -> str:
-    ran = subprocess.run(["bash", "-ec", commands], capture_output=True, text=True, timeout=120, check=False)
-    if ran.returncode:
-        raise Unexpected(f"expected exit code 0, came {ran.returncode}:\n{commands}\n{ran.stdout}{ran.stderr}")
-    return ran.stdout
 
 
 def expect(condition: object, what: str) -> None:
-    if not condition:
-        raise Unexpected(f"expected: {what}")
+    assert condition, f"expected: {what}"
 
 
-@contextmanager
-def holding() -> Iterator[subprocess.Popen[str]]:
-    """A job runs under a lock from the beginning to the end of the block."""
-    command = f"{AS_ADMIN}exec lockstead exec job --ttl {TTL_SECONDS}s -- sh -c 'echo held; read line'"
-    with subprocess.Popen(["bash", "-c", command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as holder:
-        expect(holder.stdout.readline() == "held\n", "the holder gets its lock")
-        yield holder
-        holder.communicate("end\n", timeout=60)
-        expect(holder.returncode == 0, f"the holder keeps its lock; it exits with {holder.returncode}")
-
-
-def on_host(host: str, commands: str) -> str:
-    return run(f"ssh root@{host} 'cd /tarball && sh -e' <<'END'\n{commands}\nEND")
-
-
-def install(network: Network, host: str, source: str, umask: str) -> None:
-    """Boots a host, and installs from the `package` or the `tarball`."""
-    unpacked = network.boot(host) / "tarball"
-    shutil.copytree(under_test().tree / "deploy", unpacked / "deploy")
-    shutil.copy(under_test().program, unpacked / "lockstead")
-    on_host(host, f"echo {umask} >/etc/umask")
-    on_host(host, PACKAGE if source == "package" else printed("Install on a host with systemd"))
-
-
-def commands_in(output: str, program: str) -> str:
-    """The commands of one program among those that `setup` or `cert` has printed."""
-    return "\n".join(re.findall(rf"(?m)^  ({program} .*)", output))
+def install(network: Network, host: str, package: Path | None, umask: str) -> None:
+    """Boots a host, and installs the package. Without one, it installs the files of the tarball."""
+    home = network.add(host, umask) / "root"
+    assert on_host(host, "umask") == f"0{umask}\n"
+    if package:
+        install_package(host, package)
+    else:
+        shutil.copytree(under_test().tree / "deploy", home / "deploy")
+        shutil.copy(under_test().program, home / "lockstead")
+        on_host(host, printed("deploy.md", "Install on a host with systemd"))
 
 
 def expect_private_key(when: str) -> None:
@@ -102,9 +55,9 @@ def expect_private_key(when: str) -> None:
 @pytest.mark.parametrize("umask", UMASKS)
 @pytest.mark.parametrize("source", ["package", "tarball"])
 def test_a_node_starts_and_takes_renewed_certificates_under_any_umask(
-    network: Network, source: str, umask: str
+    network: Network, package: Path, source: str, umask: str
 ) -> None:
-    install(network, SINGLE, source, umask)
+    install(network, SINGLE, package if source == "package" else None, umask)
     said = run(f"umask {umask}; lockstead setup single --node {SINGLE}")
     run(commands_in(said, "scp"))
     expect_private_key("after the copy")
@@ -122,7 +75,7 @@ def test_a_node_starts_and_takes_renewed_certificates_under_any_umask(
 
 
 def test_the_check_foresees_the_rights_of_the_node_before_its_first_start(network: Network) -> None:
-    install(network, SINGLE, "tarball", "022")
+    install(network, SINGLE, None, "022")
     run(commands_in(run(f"lockstead setup single --node {SINGLE}"), "scp"))
     drop_in = "/etc/systemd/system/lockstead.service.d/user.conf"
     key = "/etc/lockstead/tls/node.pem"
@@ -143,20 +96,49 @@ def test_the_check_foresees_the_rights_of_the_node_before_its_first_start(networ
         expect(re.search(expected, said), f"after `{change}`, the check says {expected}, and not:\n{said}")
 
 
-def set_up(network: Network) -> None:
-    for host, source, umask in zip(HOSTS, ["package", "package", "tarball"], UMASKS, strict=False):
+def test_the_unit_retries_a_configuration_error_and_nobody_waits_for_that(network: Network, package: Path) -> None:
+    install(network, SINGLE, package, "022")
+    run(commands_in(run(f"lockstead setup cluster --node {SINGLE}"), "(?:scp|ssh)"))
+    on_host(SINGLE, "mv /etc/lockstead/tls/node.pem .")
+    # The last two find the unit between two tries.
+    for verb in "restart", "start", "restart":
+        assert attempt(f"ssh root@{SINGLE} timeout 30 systemctl {verb} lockstead").returncode == 1
+
+    network.power_off(SINGLE)
+    network.boot(SINGLE)
+    eventually(
+        "the boot ends", lambda: attempt(f"ssh root@{SINGLE} systemctl is-active multi-user.target").returncode == 0
+    )
+    eventually("exit code 2", lambda: on_host(SINGLE, "systemctl show -P ExecMainStatus lockstead") == "2\n")
+    on_host(SINGLE, "mv node.pem /etc/lockstead/tls")
+    run("lockstead exec job --timeout 1m -- true")
+
+
+def test_the_check_judges_the_directory_of_the_unit(network: Network, package: Path) -> None:
+    install(network, SINGLE, package, "022")
+    run(commands_in(run(f"lockstead setup cluster --node {SINGLE}"), "(?:scp|ssh)"))
+    before = on_host(SINGLE, CHECK)
+    on_host(SINGLE, "sed -i s,/var/lib/lockstead,/var/elsewhere, /etc/lockstead/lockstead.toml")
+    checked = attempt(f"ssh root@{SINGLE} {CHECK}")
+    assert checked.stdout == before
+    assert "/var/elsewhere" in checked.stderr
+    on_host(SINGLE, "systemctl restart lockstead; grep /var/elsewhere /node.log; test ! -e /var/elsewhere")
+
+
+def set_up(network: Network, package: Path) -> None:
+    for host, source, umask in zip(HOSTS, [package, package, None], UMASKS, strict=False):
         install(network, host, source, umask)
-    print(run(printed("Three hosts")))
+    print(run(printed("deploy.md", "Three hosts")))
 
 
-def test_the_printed_commands_set_up_three_hosts(network: Network) -> None:
-    set_up(network)
+def test_the_printed_commands_set_up_three_hosts(network: Network, package: Path) -> None:
+    set_up(network, package)
 
 
-def test_a_holder_keeps_its_lock_through_a_rolling_restart(network: Network) -> None:
-    set_up(network)
+def test_a_holder_keeps_its_lock_through_a_rolling_restart(network: Network, package: Path) -> None:
+    set_up(network, package)
     with holding():
-        run(printed("Stop and restart"))
+        run(printed("deploy.md", "Stop and restart"))
         for host in HOSTS:
             expect(run(f"ssh {host} grep -c ^ready: /node.log") == "2\n", f"{host} was restarted, and is ready")
     run("ssh n1.example chmod 600 /etc/lockstead/lockstead.toml")
@@ -168,12 +150,14 @@ def test_a_holder_keeps_its_lock_through_a_rolling_restart(network: Network) -> 
     eventually("the new certificate", lambda: "now using the new certificates" in run("ssh n1.example cat /node.log"))
 
 
-def test_a_holder_keeps_its_lock_while_dns_is_down_and_the_leader_is_killed(network: Network) -> None:
-    set_up(network)
+def test_a_holder_keeps_its_lock_while_dns_is_down_and_the_leader_is_killed(network: Network, package: Path) -> None:
+    set_up(network, package)
     # The nodes must not depend on the addresses that they looked up to create the cluster.
-    run(printed("Stop and restart"))
-    leader = run(f"{AS_ADMIN}lockstead member list")
+    run(printed("deploy.md", "Stop and restart"))
+    leader = run("lockstead member list")
     leader = next(host for host in HOSTS if re.search(rf"(?m)^(?=.*leader).*{host}", leader))
+    # ssh can't look the name up either.
+    leader = network.dns.addresses[leader]
     with holding() as holder:
         network.dns.is_down = True
         expect("would wait" in run(f"ssh {leader} {CHECK} 2>&1 || true"), "a check fails while DNS is down")
@@ -185,13 +169,15 @@ def test_a_holder_keeps_its_lock_while_dns_is_down_and_the_leader_is_killed(netw
         expect(holder.poll() is None, f"the holder keeps its lock without DNS; it exits with {holder.poll()}")
 
 
-def test_the_cluster_survives_a_cold_start_and_creates_no_second_one_without_its_data(network: Network) -> None:
-    set_up(network)
+def test_the_cluster_survives_a_cold_start_and_creates_no_second_one_without_its_data(
+    network: Network, package: Path
+) -> None:
+    set_up(network, package)
     each = f"for host in {' '.join(HOSTS)}; do ssh $host"
-    run(f"{each} systemctl stop lockstead; done; {each} systemctl start lockstead; done; {AS_ADMIN}lockstead list")
+    run(f"{each} systemctl stop lockstead; done; {each} systemctl start lockstead; done; lockstead list")
     run(f"{each} rm -r /var/lib/lockstead/node; done")
     eventually("systemd shows the loss", lambda: "LOST" in run("ssh n1.example systemctl show -P StatusText lockstead"))
     run(f"{each} systemctl stop lockstead; done")
     # Not even a new copy of the files allows a second cluster.
-    run(printed("Three hosts").partition("\n")[2].replace("lockstead status", ""))
+    run(printed("deploy.md", "Three hosts").partition("\n")[2].partition("lockstead status")[0])
     run(f"{each} grep -q forbids.creating.one /node.log; done")
