@@ -45,11 +45,19 @@ fn a_leader_with_a_wrong_mtu_gives_way_before_any_large_entry_and_is_no_spare() 
             cluster.link(old, other).set(mode);
         }
     };
-    set_links(&cluster, Mode::Narrow);
-    let view = shows_unhealthy(cluster.api(cluster.leader_among(&others)), old, "link");
+    // The others must find the fault by their own probes, because the old leader's findings end with its process.
+    for other in others {
+        cluster.link(other, old).set(Mode::Narrow);
+    }
+    cluster.leader_among(&others);
     let message = format!("it loses large packets to or from {}: check the MTU", named(&cluster, others));
-    assert_eq!((&view["unhealthy"][0]["message"], &view["failures_tolerated"]), (&json!(&message), &json!(0)));
+    // The first verdict may name only one link.
+    eventually("both links are named", secs(30), || {
+        let view = shows_unhealthy(cluster.api(others[0]), old, "link");
+        (view["unhealthy"][0]["message"] == message && view["failures_tolerated"] == 0).then_some(())
+    });
 
+    set_links(&cluster, Mode::Narrow);
     cluster.kill_and_restart(old);
     eventually("the new process knows its fault", secs(30), || {
         assert_eq!(cluster.api(others[0]).cluster().unwrap().body["failures_tolerated"], 0, "a restart hid it");

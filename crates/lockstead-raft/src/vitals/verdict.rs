@@ -84,7 +84,10 @@ impl Verdict {
             let link = facts.link_trouble(id, &able_voters).filter(|_| !able_voters.contains(&id));
             match (facts.troubles.get(&id), link) {
                 // The cause comes before its effect.
-                (Some(Trouble::Behind { .. } | Trouble::NoCommit { .. }), narrow @ Some(Trouble::Narrow(_))) => narrow,
+                (
+                    Some(Trouble::CatchingUp | Trouble::Behind { .. } | Trouble::NoCommit { .. }),
+                    narrow @ Some(Trouble::Narrow(_)),
+                ) => narrow,
                 (own, link) => own.cloned().or((stuck == Some(id)).then_some(Trouble::NoQuorum)).or(link),
             }
         };
