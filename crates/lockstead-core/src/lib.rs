@@ -13,6 +13,7 @@ pub mod arbiter;
 mod compat;
 pub mod encoding;
 pub mod events;
+mod fence_lift;
 pub mod history;
 pub mod identity;
 pub mod insight;
@@ -39,6 +40,7 @@ pub use arbiter::{Arbiter, Decided, Limits, Now, Restating, Round, WaitedFor, Wa
 #[doc(hidden)]
 pub use compat::Drain;
 pub use compat::SessionId;
+pub use fence_lift::LIFT_MAX;
 pub use identity::{ClusterId, Incarnation, NodeId};
 pub use jobs::Jobs;
 pub use keys::{

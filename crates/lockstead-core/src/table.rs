@@ -42,6 +42,7 @@ mod names;
 mod orders;
 mod recent;
 mod slots;
+mod usage;
 
 /// What the table did with an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +77,8 @@ pub struct Table {
     places: u64,
     /// Derived: the places of those that were made with each key.
     of_keys: HashMap<KeyName, u64>,
+    /// See [`Table::grants_applied`].
+    grants_applied: u64,
     recent_labels: Recent<Metadata>,
     recent_owners: Recent<OwnerName>,
 }
@@ -184,6 +187,12 @@ impl Table {
             self.residue.level = self.residue.level.max(Level::of_encoded(bytes));
         }
         Ok(applied)
+    }
+
+    /// How many new holds were applied since this table was made from a snapshot. It differs between nodes.
+    #[must_use]
+    pub fn grants_applied(&self) -> u64 {
+        self.grants_applied
     }
 
     /// The level of the cluster.
@@ -446,6 +455,7 @@ impl Table {
 
     /// Puts a hold in force. Gives the one that had its fence.
     fn state(&mut self, index: u64, hold: Hold) -> Option<Hold> {
+        self.grants_applied += u64::from(hold.fence > self.residue.last_fence);
         self.residue.raise(&hold);
         // No leader moves a fence to other locks. But bytes that say so must not break the invariants.
         if let Some(other) = self.fences.get(&hold.fence).map(|slot| self.hold_at(*slot, hold.fence))

@@ -39,7 +39,7 @@ fn an_address_that_the_host_does_not_have_yet_ends_the_node_before_it_touches_it
         assert!(!home.path().join("d").exists(), "a start that comes to nothing is no start");
     }
     assert!(unit.lines().any(|line| line == "Restart=on-failure"), "{unit}");
-    assert!(for_good.split(' ').all(|code| code != "69") && for_good.split(' ').any(|code| code == "2"), "{for_good}");
+    assert!(for_good.split(' ').all(|code| code != "69" && code != "2"), "{for_good}");
 }
 
 #[test]

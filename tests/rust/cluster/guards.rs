@@ -152,7 +152,8 @@ async fn an_acquire_that_is_dropped_leaves_the_lock_to_the_next() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_answer_costs_a_guard_neither_its_lock_nor_its_fence() {
-    let cluster = Setup::of(3).through_proxies().start();
+    // An election would skip fencing tokens.
+    let cluster = Setup::steady(3).through_proxies().start();
     cluster.client_links().next().unwrap().swallow_next_answer();
     let guard = connect(&cluster.apis()).lock("L").ttl(secs(60)).acquire().await.unwrap();
     let shown = cluster.nodes().next().unwrap().api().get("L").unwrap().must_be_ok();

@@ -31,7 +31,8 @@ fn must_be_the_same(retried: &Answer, lost: &Value) {
 
 #[test]
 fn a_retry_gets_the_same_grant_at_every_node_and_takes_no_other_fence() {
-    let cluster = Cluster::through_proxies(3);
+    // An election would skip fencing tokens.
+    let cluster = Setup::steady(3).through_proxies().start();
     let apis = cluster.apis();
     for first_at in 0..3 {
         let body = request(&format!("first at {first_at}"), 30_000);

@@ -3,6 +3,7 @@
 use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter, WaitingRequest};
+use crate::fence_lift::lifted;
 use crate::lease_clock::drift_of_wait_ms;
 use crate::level::Level;
 use crate::name::{KeyName, LockKey, Metadata, OwnerName};
@@ -277,11 +278,19 @@ impl RoundBuilder<'_> {
         }
     }
 
+    pub(super) fn next_fence(&self) -> Fence {
+        let last = self.view.last_fence();
+        match self.arbiter.lift_from {
+            Some((at_start, cluster)) if at_start == last => Fence(lifted(last, cluster, self.now.wall).0 + 1),
+            _ => Fence(last.0 + 1),
+        }
+    }
+
     fn new_hold(&mut self, acquire: &Acquire, lock: &LockKey, ttl: Ttl) -> Hold {
         let terms = acquire.terms();
         Hold {
             lock: lock.clone(),
-            fence: Fence(self.view.last_fence().0 + 1),
+            fence: self.next_fence(),
             token: (self.token)(),
             owner: acquire.owner.clone(),
             request_id: acquire.request_id.clone(),

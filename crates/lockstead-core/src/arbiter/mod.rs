@@ -67,6 +67,7 @@ mod view;
 
 use std::collections::BTreeMap;
 
+use crate::identity::ClusterId;
 use crate::insight::{Chains, Counted, QueuesAsk, Survey, Wait, is_standby};
 use crate::jobs::JOBS_MAX_DEFAULT;
 use crate::keys::{Target, Verb};
@@ -122,7 +123,8 @@ pub struct Now {
     pub lease_latest: LeaseTime,
     /// The node's own clock, which measures waits and the timeouts of requests.
     pub local: LocalTime,
-    /// The wall clock. It stamps records for people, and decides when API keys and pauses expire. It never ends a hold.
+    /// The wall clock. It stamps records for people, decides when API keys and pauses expire, and lifts the
+    /// fencing counter. It never ends a hold.
     pub wall: WallTime,
 }
 
@@ -201,6 +203,8 @@ enum Undo {
 pub struct Arbiter {
     term: u64,
     limits: Limits,
+    /// The fencing counter at the start of the term, and the cluster. See [`Arbiter::lift_fences`].
+    lift_from: Option<(Fence, ClusterId)>,
     pending: Pending,
     queues: Queues,
     passes: Passes,
@@ -231,6 +235,7 @@ impl Arbiter {
         Self {
             term,
             limits,
+            lift_from: None,
             pending: Pending::default(),
             queues: Queues::default(),
             passes: Passes::default(),
@@ -244,6 +249,11 @@ impl Arbiter {
             withdrawn: Vec::new(),
             withdrawn_waiters: Vec::new(),
         }
+    }
+
+    /// Makes the first grant of the term skip the fencing tokens that `table` may have forgotten: see `fence_lift.rs`.
+    pub fn lift_fences(&mut self, table: &Table, cluster: ClusterId) {
+        self.lift_from = Some((table.last_fence(), cluster));
     }
 
     /// Its term.

@@ -9,7 +9,7 @@ use crate::redisson::locks_of_latch;
 use crate::request::{Limited, Outcome, Request};
 use crate::swap::{Change, Found, Standing, Step, Swap};
 use crate::terms::{Extent, Via};
-use crate::units::{FENCE_MAX, Fence, Token, Ttl};
+use crate::units::{FENCE_MAX, Token, Ttl};
 
 /// Up to this many latches, that of a nested unlock needs no room. It frees none either, so a bound is needed.
 const LATCHES_BEYOND_LIMITS_MAX: u64 = 10_000;
@@ -144,7 +144,7 @@ impl RoundBuilder<'_> {
     fn redis_hold(&self, swap: &Swap, lock: &LockKey, (ttl, labels): (Ttl, &Metadata), key: Option<&KeyName>) -> Hold {
         Hold {
             lock: lock.clone(),
-            fence: Fence(self.view.last_fence().0 + 1),
+            fence: self.next_fence(),
             token: Token([0; 16]),
             owner: None,
             request_id: Some(swap.request_id.clone()),

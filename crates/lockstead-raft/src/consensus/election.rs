@@ -23,6 +23,7 @@ use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use tokio::time::{Instant, sleep};
 
 use super::contact::Contacts;
+use super::known_commit::KnownCommit;
 use super::leader_contact::LeaderContact;
 use super::may_vote::MayVote;
 use super::priority::Priorities;
@@ -50,6 +51,7 @@ pub(crate) struct Elections {
     pub(crate) timing: Timing,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) may_vote: MayVote,
+    pub(crate) known_commit: KnownCommit,
     pub(crate) contacts: Contacts,
     pub(crate) dialer: Dialer,
     pub(crate) sync_time: Recent,
@@ -141,6 +143,7 @@ impl Elections {
             } else if Instant::now() >= turns_from + turn * turns
                 && (!self.stand_back.get() || Instant::now() >= needed_at)
                 && self.may_vote.votes()
+                && self.check_own_log().is_ok()
                 && self.leader_contact.time_left().is_zero()
             {
                 self.raft.trigger().elect(true).await?;
@@ -158,6 +161,11 @@ impl Elections {
 
     fn leads(&self) -> bool {
         self.raft.server_metrics().borrow_watched().state.is_leader()
+    }
+
+    /// A candidate votes for itself, so its own log has to pass the same check as that of any other.
+    fn check_own_log(&self) -> Result<(), String> {
+        self.known_commit.check(self.raft.metrics().borrow_watched().last_log_index.unwrap_or(0))
     }
 
     fn random_delay(&self, longest: Duration) -> Duration {
@@ -219,6 +227,8 @@ impl Elections {
             format!("there is no quorum, because nodes {lost:?} of {voters} voters don't answer ({addresses}){errors}")
         } else if let Some(doubt) = self.may_vote.doubt() {
             format!("this node may not vote: {doubt}")
+        } else if let Err(why) = self.check_own_log() {
+            format!("this node can't lead: {why}. If disks were put back to a snapshot, see the runbook for that")
         } else if round_trip + sync * 2 > self.timing.vote() * 2 / 3 {
             format!("the network or the disk is too slow ({measured}). Raise --election-ms on all nodes")
         } else {

@@ -16,15 +16,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+use futures::future::{join, join_all};
 use lockstead_core::{ClusterId, Incarnation, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
 use super::complaints::Complaints;
+use super::known_commit::KnownCommit;
 use super::raft::{Raft, member};
 use crate::error::{StopReason, stop};
-use crate::peer::{Dialer, PeerVerdict, RefusedWhy};
+use crate::peer::{DialError, Dialer, PeerVerdict, RefusedWhy};
 use crate::store::StateMachine;
 use crate::types::Member;
 
@@ -240,6 +242,7 @@ pub(crate) struct MayVoteTask {
     pub(crate) raft: Raft,
     pub(crate) machine: StateMachine,
     pub(crate) dialer: Dialer,
+    pub(crate) known_commit: KnownCommit,
     /// A follower that hears no leader for so long asks whether it is still a member.
     pub(crate) silence_max: Duration,
 }
@@ -295,13 +298,25 @@ impl MayVoteTask {
 
     /// Asks all other voters in parallel. The dialer passes their verdicts to [`MayVote::take_verdict`].
     async fn ask(&self, others: &BTreeMap<NodeId, Member>) {
-        let asking = others.iter().map(|(id, member)| self.dialer.ask_for_verdict(*id, member));
-        for ((id, _), asked) in others.iter().zip(futures::future::join_all(asking).await) {
+        let verdicts = join_all(others.iter().map(|(id, member)| self.ask_one(*id, member))).await;
+        for (id, asked) in others.keys().zip(&verdicts) {
             if let Err(why) = asked {
                 tracing::debug!(node = id, %why, "a voter could not be asked about this node's identity");
             }
         }
-        self.may_vote.verdicts().asked.extend(others.keys());
+        // If nobody has answered, this host's network may not be up yet. That says nothing about the voters.
+        if verdicts.iter().any(Result::is_ok) {
+            self.may_vote.verdicts().asked.extend(others.keys());
+        }
+    }
+
+    /// Both questions go out at once, so that a silent voter costs one timeout. One that answers gets a second chance.
+    async fn ask_one(&self, id: NodeId, member: &Member) -> Result<(), DialError> {
+        let (verdict, commit) = join(self.dialer.ask_for_verdict(id, member), self.known_commit.ask(id, member)).await;
+        if verdict.is_ok() && commit.is_err() {
+            let _counts_as_silent = self.known_commit.ask(id, member).await;
+        }
+        verdict
     }
 
     fn judge(&self, others: &BTreeMap<NodeId, Member>) -> VoteRight {

@@ -12,11 +12,13 @@
 //! - `start_point` notes what was committed before this process started.
 //! - `term` follows one term in which this node leads.
 //! - `may_vote` lets this node vote only while the other voters accept its identity.
+//! - `known_commit` keeps a node that has just started from electing a log that lacks committed entries.
 //! - `complaints` limits the log lines about peers that refuse this node's connection.
 
 mod complaints;
 mod contact;
 mod election;
+mod known_commit;
 mod leader_contact;
 mod may_vote;
 mod pause;
@@ -30,6 +32,7 @@ mod timing;
 
 pub(crate) use contact::{Contacts, members, silent};
 pub(crate) use election::{Elections, StandBack, resign};
+pub(crate) use known_commit::KnownCommit;
 pub(crate) use leader_contact::LeaderContact;
 pub(crate) use may_vote::{MayVote, MayVoteTask};
 pub(crate) use pause::heartbeat_pause;
@@ -39,4 +42,4 @@ pub(crate) use quorum::{Voters, answering, are_quorums, coming_voters, voters_in
 pub(crate) use raft::{Raft, has_members, last_quorum_ack, member, membership_id, raft_config, start_raft};
 pub(crate) use start_point::StartPoint;
 pub(crate) use term::{Term, TermEnd, TermLost};
-pub(crate) use timing::Timing;
+pub(crate) use timing::{SLOW_SYNC, Timing};

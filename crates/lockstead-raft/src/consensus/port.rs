@@ -6,6 +6,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
 };
 
+use super::known_commit::KnownCommit;
 use super::leader_contact::{LeaderCall, LeaderContact};
 use super::may_vote::MayVote;
 use super::raft::{Raft, member};
@@ -21,6 +22,7 @@ pub(crate) struct RaftHandle {
     pub(crate) log: LogStore,
     pub(crate) incarnation: Incarnation,
     pub(crate) may_vote: MayVote,
+    pub(crate) known_commit: KnownCommit,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) start_point: StartPoint,
 }
@@ -59,12 +61,14 @@ impl RaftPort for RaftHandle {
     }
 
     async fn vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
+        self.known_commit.check(rpc.last_index())?;
         // The metrics show a vote only once it is synced.
         let own = self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|error| error.to_string())?;
         self.raft.vote(rpc.request(own)).await.map_err(|error| error.to_string())
     }
 
     async fn pre_vote(&self, rpc: VoteCall) -> Result<VoteResponse<TypeConfig>, String> {
+        self.known_commit.check(rpc.last_index())?;
         // openraft has a check of its own, but `Elections` ends the leader's lease when the leader is silent, which
         // turns that check off for the rest of the term.
         let (state, own) = {

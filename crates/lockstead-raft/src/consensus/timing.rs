@@ -12,7 +12,7 @@ const LEASE_MIN: Duration = Duration::from_millis(1_500);
 const SIGN_MIN: Duration = Duration::from_secs(3);
 /// The slowest network and disk that the timeouts cover.
 const SLOW_ROUND_TRIP: Duration = Duration::from_millis(200);
-const SLOW_SYNC: Duration = Duration::from_millis(300);
+pub(crate) const SLOW_SYNC: Duration = Duration::from_millis(300);
 /// With seven voters, the last follower campaigns after this many turns.
 const TURNS_MAX: u32 = 5;
 

@@ -89,6 +89,9 @@ impl Health {
                 self.requests.submit(Caller::Trusted, read.clone(), self.node.timing.contact()).await.is_ok()
             };
             if is_decided {
+                if let Some(tls) = &self.node.config.tls {
+                    tls.note_serving();
+                }
                 self.last_success.send_replace(Some(sent));
                 sleep(every).await;
             } else {

@@ -96,6 +96,7 @@ impl Files for LocalFiles {
 /// Creates the directory `name` in `parent` for this user only, and syncs the two directories above it. `parent` may
 /// belong to another user, as a mounted volume does.
 fn make_private_dir(parent: &Path, name: &str) -> Result<PathBuf, OpenError> {
+    let existed = parent.is_dir();
     std::fs::create_dir_all(parent).map_err(OpenError::at(parent))?;
     let dir = parent.join(name);
     match DirBuilder::new().mode(0o700).create(&dir) {
@@ -104,7 +105,11 @@ fn make_private_dir(parent: &Path, name: &str) -> Result<PathBuf, OpenError> {
     }
     // The parent of a bare name is the empty path, which stands for the current directory.
     let above = parent.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    sync_dir(above).map_err(OpenError::at(above))?;
+    match sync_dir(above) {
+        // A directory that this user may only pass through can't be synced. Whoever made `parent` there has to do that.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied && existed => {}
+        synced => synced.map_err(OpenError::at(above))?,
+    }
     sync_dir(parent).map_err(OpenError::at(parent))?;
     Ok(dir)
 }

@@ -142,6 +142,11 @@ impl Identity {
         self.cluster.get().copied()
     }
 
+    /// Whether a recovery of this directory began its lineage.
+    pub(crate) fn is_recovered(&self) -> bool {
+        self.home.is_some()
+    }
+
     /// The lineage, for others to watch.
     pub(crate) fn cluster_cell(&self) -> ClusterCell {
         Arc::clone(&self.cluster)

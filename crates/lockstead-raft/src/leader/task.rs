@@ -119,8 +119,12 @@ impl<'a> LeaderTask<'a> {
         let (gap_max, tick) = (config.election().max(LEASE_GAP_MIN), Duration::from_millis(config.tick_ms));
         let gap_max_us = u64::try_from(gap_max.as_micros()).unwrap_or(u64::MAX);
         node.metrics.terms_led.inc();
+        let mut arbiter = Arbiter::new(term.number(), limits);
+        if let Some(cluster) = node.cluster_id() {
+            node.machine.with(|state| arbiter.lift_fences(&state.table, cluster));
+        }
         Self {
-            arbiter: Arbiter::new(term.number(), limits),
+            arbiter,
             clock: LeaseClock::start(base, 0, gap_max_us),
             node,
             quorum: &**quorum,

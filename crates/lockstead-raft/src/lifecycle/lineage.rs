@@ -2,18 +2,20 @@
 //!
 //! The new lineage's fencing tokens lie above all earlier ones, even those that no surviving node knows:
 //! - The highest known token never falls. So new tokens always exceed those in the backup or in the survivor's log.
-//! - The wall clock covers the grants that were made after the backup, or only on the lost nodes. The tokens of every
-//!   lineage begin at the wall clock in microseconds, and each grant adds one. No cluster makes a million grants a
-//!   second, so its tokens stay below the wall clock in microseconds, unless the clock is set back.
+//! - The wall clock covers the grants that were made after the backup, or only on the lost nodes. A new cluster's tokens
+//!   begin at the wall clock in microseconds. No cluster makes a million grants a second, and a leader lifts the counter
+//!   only up to its clock. If that was ahead, the lift is below [`LIFT_MAX`]. So a lineage that follows another begins
+//!   this far ahead of the clock. That lead doesn't grow with further lineages, so the oldest backup stays as good.
+//! - Known tokens may be further ahead, after several wrong clocks. The lineage then begins as far above them as the
+//!   time since, and one more lift, could have brought them.
 //! - A clock that was set back is refused if that can be detected. It is detected if the clock is behind the time of
-//!   the backup, the last write on the survivor, a hold on the survivor, or the highest known token. That token is at
-//!   least the one with which the old lineage began.
-//! - A clock that was set back to a moment after all of these still covers the lost grants, unless they average more
-//!   than a million a second from the old lineage's beginning to that moment.
-//! - The operator can give a floor for the tokens, which is trusted. That is the only way to go on if an earlier floor,
-//!   or a clock that was ahead, has lifted the tokens above the wall clock.
+//!   the backup, the last write on the survivor or a hold on the survivor, or far behind the highest known token.
+//! - The operator can give a floor for the tokens, which is trusted. That is the only way to go on after such a refusal.
 
-use lockstead_core::{ClusterId, Fence, FencesUsedUp, HoldOff, Residue, WallTime};
+use lockstead_core::{ClusterId, Fence, FencesUsedUp, HoldOff, LIFT_MAX, Residue, WallTime};
+
+/// Lifts don't explain tokens that are further ahead of the clock than this. The clock is taken for wrong then.
+const LEAD_MAX: u64 = 30 * LIFT_MAX;
 
 /// The operator's settings for a new lineage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,11 +59,18 @@ impl NewLineage {
         self.check_clock(taken_at, now)?;
         // The extra millisecond lifts the tokens above those of a lineage that was restored from the same backup a
         // moment ago.
-        let by_clock = Fence(now.0.saturating_add(1).saturating_mul(1_000));
-        if self.fence_floor.is_none() && by_clock < before.last_fence {
-            return Err(LineageError::ClockBehind((before.last_fence.0 - by_clock.0).div_ceil(1_000)));
-        }
-        let fence_floor = self.fence_floor.map_or(by_clock, |floor| floor.max(by_clock));
+        let clock_us = now.0.saturating_add(1).saturating_mul(1_000);
+        let known = before.last_fence.0;
+        let lead = known.saturating_sub(clock_us);
+        // This doesn't depend on `now`, so a later restore of the same backup begins higher.
+        let earlier_lead = known.saturating_sub(taken_at.0.saturating_add(1).saturating_mul(1_000));
+        let by_clock = match self.fence_floor {
+            _ if known == 0 => clock_us,
+            None if lead > LEAD_MAX => return Err(LineageError::ClockBehind(lead.div_ceil(1_000))),
+            None if earlier_lead > LIFT_MAX => clock_us.saturating_add(LIFT_MAX + earlier_lead.min(LEAD_MAX)),
+            _ => clock_us.saturating_add(LIFT_MAX),
+        };
+        let fence_floor = self.fence_floor.map_or(Fence(by_clock), |floor| floor.max(Fence(by_clock)));
         Ok(before.reborn(fence_floor, self.hold_off)?)
     }
 
@@ -101,32 +110,43 @@ mod tests {
     }
 
     #[test]
-    fn fences_begin_above_the_wall_clock_in_microseconds() {
-        assert_eq!(last_fence(DEAD, 1_000), Ok(1_001_000));
-        assert_eq!(last_fence(DEAD, 1_001), Ok(1_002_000));
+    fn a_new_cluster_begins_at_the_clock_and_a_restored_one_a_lift_above_it() {
+        assert_eq!(DEAD.residue(&Residue::default(), WallTime(0), WallTime(1_000)).unwrap().last_fence.0, 1_001_000);
+        assert_eq!(last_fence(DEAD, 1_000), Ok(LIFT_MAX + 1_001_000));
+        assert_eq!(last_fence(DEAD, 1_001), Ok(LIFT_MAX + 1_002_000));
     }
 
     #[test]
     fn a_clock_behind_the_backup_is_refused_unless_a_floor_is_named() {
         assert_eq!(last_fence(DEAD, 999), Err(LineageError::ClockBehind(1)));
         let floor = |floor| NewLineage { fence_floor: Some(Fence(floor)), ..DEAD };
-        assert_eq!(last_fence(floor(5_000_000), 999), Ok(5_000_000));
-        assert_eq!(last_fence(floor(7), 999), Ok(1_000_000));
-        assert_eq!(last_fence(floor(7), 0), Ok(1_000));
+        assert_eq!(last_fence(floor(5 * LIFT_MAX), 999), Ok(5 * LIFT_MAX));
+        assert_eq!(last_fence(floor(7), 999), Ok(LIFT_MAX + 1_000_000));
     }
 
     #[test]
-    fn a_clock_behind_the_highest_fence_known_is_refused_unless_a_floor_is_named() {
-        let before = |last_fence| Residue { last_fence: Fence(last_fence), ..before() };
-        let begun = |last_fence, fence_floor: Option<u64>| {
-            let lineage = NewLineage { fence_floor: fence_floor.map(Fence), ..DEAD };
-            lineage.residue(&before(last_fence), WallTime(1_000), WallTime(2_000)).map(|residue| residue.last_fence.0)
+    fn tokens_ahead_of_the_clock_are_passed_if_lifts_explain_them_and_else_need_a_floor() {
+        let clock_us = 2_001_000;
+        let lead_after = |lead: u64, fence_floor| {
+            let before = Residue { last_fence: Fence(clock_us + lead), ..before() };
+            let begun = NewLineage { fence_floor, ..DEAD }.residue(&before, WallTime(1_000), WallTime(2_000));
+            begun.map(|residue| residue.last_fence.0 - clock_us)
         };
-        assert_eq!(begun(2_001_000, None), Ok(2_001_000));
-        assert_eq!(begun(2_001_001, None), Err(LineageError::ClockBehind(1)));
-        assert_eq!(begun(9_000_000, None), Err(LineageError::ClockBehind(6_999)));
-        assert_eq!(begun(9_000_000, Some(9_500_000)), Ok(9_500_000));
-        assert_eq!(begun(9_000_000, Some(1)), Ok(9_000_000));
+        assert_eq!(
+            lead_after(LIFT_MAX - 1_000_000, None),
+            Ok(LIFT_MAX),
+            "the lead of an earlier restore must not grow"
+        );
+        assert_eq!(lead_after(2 * LIFT_MAX, None), Ok(3 * LIFT_MAX + 1_000_000));
+        assert_eq!(lead_after(LEAD_MAX + 1, None), Err(LineageError::ClockBehind(LEAD_MAX / 1_000 + 1)));
+        assert_eq!(lead_after(LEAD_MAX + 1, Some(Fence(1))), Ok(LEAD_MAX + 1));
+    }
+
+    #[test]
+    fn a_later_restore_of_the_same_backup_begins_higher() {
+        let before = Residue { last_fence: Fence(2 * LIFT_MAX), ..before() };
+        let begins = |hour: u64| DEAD.residue(&before, WallTime(0), WallTime(hour * 3_600_000)).unwrap().last_fence;
+        assert!((0..100).all(|hour| begins(hour) < begins(hour + 1)));
     }
 
     #[test]

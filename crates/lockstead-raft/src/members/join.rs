@@ -172,7 +172,7 @@ impl Members {
     }
 
     /// Records a member's start count and version in the membership. Its addresses stay, because only an operator
-    /// changes them.
+    /// changes them, except at the first start after a recovery.
     pub(crate) async fn record(&self, node_id: NodeId, announced: &Member) -> PeerAnswer {
         let ends = Instant::now() + CHANGE_TIME_MAX;
         // The member asks again and again. Without a quorum, each try would be logged as a change, and then fail.
@@ -185,7 +185,8 @@ impl Members {
 
     fn plan_record(&self, node_id: NodeId, announced: &Member) -> Option<Plan> {
         let known = member(&self.node.raft, node_id).filter(|known| known.incarnation == announced.incarnation)?;
-        let newest = Member { peer: known.peer.clone(), api: known.api.clone(), ..announced.clone() };
+        let at = if node_id == self.node.id() && self.node.is_just_recovered { announced } else { &known };
+        let newest = Member { peer: at.peer.clone(), api: at.api.clone(), ..announced.clone() };
         let voters = self.node.raft.voter_ids().collect();
         (newest.starts >= known.starts && newest != known).then(|| Plan::recording(node_id, newest, voters))
     }

@@ -113,7 +113,7 @@ impl Members {
         let healthy = preferred.into_iter().filter(|id| verdict.trouble(*id).is_none() && self.vitals.is_willing(*id));
         let candidate =
             |id| Some(Candidate { priority: priorities.of(id), id, starts: member(raft, id)?.starts, term });
-        healthy.filter_map(candidate).collect()
+        healthy.filter(|id| !self.vitals.has_slower_disk(*id)).filter_map(candidate).collect()
     }
 }
 

@@ -36,6 +36,9 @@ pub(crate) struct Node {
     pub(crate) local_clock: LocalClock,
     pub(crate) identity: Arc<Identity>,
     pub(crate) card: NodeCard,
+    /// Whether this is the first start after a recovery. The node may have any addresses then, since its disk may have
+    /// moved to another host, and nobody knows the new cluster yet.
+    pub(crate) is_just_recovered: bool,
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
     pub(crate) machine: StateMachine,

@@ -84,6 +84,11 @@ impl From<VoteRequest<TypeConfig>> for VoteCall {
 }
 
 impl VoteCall {
+    /// The index of the candidate's last entry.
+    pub(crate) fn last_index(&self) -> u64 {
+        self.last_log_id.as_ref().map_or(0, LogId::index)
+    }
+
     /// The request to a node whose vote is `own`.
     ///
     /// The frame does not say which leader has asked for a transfer. It is that of the term before the candidate's, and

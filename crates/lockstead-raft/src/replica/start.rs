@@ -16,8 +16,8 @@ use crate::archive::{self, Archive};
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
-    Contacts, Elections, LeaderContact, MayVote, MayVoteTask, Priorities, Raft, RaftHandle, StandBack, StartPoint,
-    Timing, heartbeat_pause, member, raft_config, start_raft,
+    Contacts, Elections, KnownCommit, LeaderContact, MayVote, MayVoteTask, Priorities, Raft, RaftHandle, StandBack,
+    StartPoint, Timing, heartbeat_pause, member, membership_id, raft_config, start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::feed::LockLog;
@@ -191,6 +191,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
         local_clock: LocalClock::start(host.clock.clone()),
+        is_just_recovered: identity.is_recovered() && has_first_membership(&raft),
         contacts: Contacts::default(),
         start_point: StartPoint::default(),
         stand_back: StandBack::default(),
@@ -226,10 +227,16 @@ async fn open_data_dir(
     host.unblock(move || DataDir::open(&opener, &path, node_id, metrics, on_fault)).await.expect(NOT_CANCELLED)
 }
 
+/// Whether the membership is still that of the lineage's first snapshot. The record of the first start replaces it.
+fn has_first_membership(raft: &Raft) -> bool {
+    membership_id(&raft.server_metrics().borrow_watched().membership_config).is_some_and(|id| id.index == 0)
+}
+
 /// Refuses a sole voter whose addresses have changed: it would lead, and nobody would find it.
 fn check_not_moved(node: &Node) -> Result<(), OpenError> {
     let (own, me) = (node.as_member(), node.id());
     match member(&node.raft, me) {
+        _ if node.is_just_recovered => Ok(()),
         // An operator may have moved this node while it was down. The other voters will tell it.
         _ if node.raft.voter_ids().any(|id| id != me) => Ok(()),
         Some(known) if known.incarnation == own.incarnation && !known.is_where(&own) => {
@@ -243,11 +250,13 @@ fn check_not_moved(node: &Node) -> Result<(), OpenError> {
 fn start_consensus(node: &Arc<Node>) -> RaftHandle {
     let Node { raft, may_vote, dialer, contacts, .. } = &**node;
     let leader_contact = LeaderContact::new();
+    let known_commit = KnownCommit::new(node.links.clone(), node.start_point.clone(), node.timing.answer());
     let may_vote_task = MayVoteTask {
         may_vote: may_vote.clone(),
         raft: raft.clone(),
         machine: node.machine.clone(),
         dialer: dialer.clone(),
+        known_commit: known_commit.clone(),
         silence_max: node.config.election() * 2,
     };
     node.spawn(may_vote_task.run());
@@ -256,6 +265,7 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
         timing: node.timing,
         leader_contact: leader_contact.clone(),
         may_vote: may_vote.clone(),
+        known_commit: known_commit.clone(),
         contacts: contacts.clone(),
         dialer: dialer.clone(),
         sync_time: node.metrics.store.sync_time.clone(),
@@ -273,6 +283,7 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
         log: node.log.clone(),
         incarnation,
         may_vote: may_vote.clone(),
+        known_commit,
         leader_contact,
         start_point,
     }

@@ -68,6 +68,15 @@ impl MemoryDisk {
         lost
     }
 
+    /// A separate disk with all that is synced on this one, as a snapshot of a virtual machine has it.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        let own = self.contents();
+        let contents =
+            Contents { files: own.files.clone(), entries: own.entries.clone(), unsynced: Vec::new(), ..*own };
+        Self { contents: Arc::new(Mutex::new(contents)), syncs: self.syncs.clone() }
+    }
+
     /// The vote and the end of the log, as of the last sync.
     #[must_use]
     pub fn durable(&self) -> Durable {

@@ -1,5 +1,6 @@
 //! Certificate chains, checked as the other end of a connection will check them.
 
+use std::ops::Range;
 use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,6 +63,12 @@ impl Chain {
     pub(super) fn public_expiry_unix_s(&self) -> u64 {
         let issuers = self.others.iter().filter(|other| other.subject == self.leaf.issuer);
         issuers.map(|issuer| issuer.not_after_unix_s).max().unwrap_or(u64::MAX).min(self.leaf.not_after_unix_s)
+    }
+
+    /// The lifetime of the certificate that ends the chain's validity at `end_unix_s`.
+    pub(super) fn lifetime_until(&self, end_unix_s: u64) -> Range<u64> {
+        let ending = self.others.iter().find(|other| other.not_after_unix_s == end_unix_s).unwrap_or(&self.leaf);
+        ending.not_before_unix_s..end_unix_s
     }
 
     /// Why all clients refuse a chain of a public CA, apart from its expiry.

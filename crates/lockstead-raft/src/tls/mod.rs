@@ -8,33 +8,32 @@
 //! 1. Files that don't match each other are never used. The previous files stay in use then.
 //! 2. New files are refused if they have a flaw that the previous ones don't have (see [`Certificates::flaws`]).
 //! 3. New files apply only to new connections. Open connections are not affected.
+//! 4. Files that work are never replaced by those of an unrelated CA, which no other node or client would trust.
 
 mod chain;
+mod configs;
 mod x509;
 
 use std::fmt;
 use std::fs;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use lockstead_core::saved_text::read_pem;
-use rustls::client::{Resumption, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::{
-    ClientHello, NoServerSessionStorage, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier,
-};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep};
 use tokio_rustls::{TlsAcceptor, TlsConnector, server};
 
 pub use self::chain::NODE_NAME;
-use self::chain::{Chain, date, general, in_words, node_name, out_of_date, provider, roots};
+use self::chain::{Chain, date, in_words, node_name, out_of_date, roots};
+use self::configs::{configs, has_name};
 pub use self::x509::CertificateInfo;
 use self::x509::{certificates, private_key};
 use crate::error::NotReady;
@@ -79,6 +78,8 @@ struct Shared {
     in_force: Mutex<Arc<Certificates>>,
     /// The reason why the files on disk were refused, if they were.
     refused: Mutex<Option<String>>,
+    /// Whether this process has served in its cluster. Until then, its files may be the wrong ones.
+    has_served: AtomicBool,
     /// The last time that this node logged that it refused another node's certificate.
     refused_peer_logged_at: Mutex<Option<Instant>>,
 }
@@ -91,6 +92,7 @@ struct Certificates {
     to_peers: Arc<ClientConfig>,
     node: Chain,
     public: Option<Chain>,
+    roots: Arc<RootCertStore>,
     /// The CA that the node's chain leads to. If there are several, this is the valid one that expires last.
     own_ca: CertificateInfo,
     /// The reason why other nodes will refuse this node's certificate when it dials them, if there is one.
@@ -120,22 +122,6 @@ struct Files {
     public: Option<(PathBuf, Vec<u8>)>,
 }
 
-/// Picks the certificate for a client by the name that it asks for.
-#[derive(Debug)]
-struct ByName {
-    node: Arc<dyn ResolvesServerCert>,
-    public: Arc<CertifiedKey>,
-}
-
-impl ResolvesServerCert for ByName {
-    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        match hello.server_name() {
-            Some(host) if host != NODE_NAME && has_name(&self.public.cert[0], host) => Some(Arc::clone(&self.public)),
-            _ => self.node.resolve(hello),
-        }
-    }
-}
-
 impl Tls {
     /// Reads the files of a directory: `node.pem` and `ca.pem` as `lockstead cert` makes them, or `tls.crt`, `tls.key` and
     /// `ca.crt`; and `public.pem` if it is there.
@@ -150,6 +136,7 @@ impl Tls {
             dir,
             in_force,
             refused: Mutex::default(),
+            has_served: AtomicBool::new(false),
             refused_peer_logged_at: Mutex::default(),
         })))
     }
@@ -196,6 +183,18 @@ impl Tls {
         self.in_force().expiry
     }
 
+    /// The time in which each certificate in force is valid, in seconds since 1970: `node`, its `ca`, and `public` if there is one.
+    #[must_use]
+    pub fn lifetimes(&self) -> Vec<(&'static str, Range<u64>)> {
+        let Certificates { node, public, own_ca, expiry, .. } = &*self.in_force();
+        let mut lifetimes = vec![
+            ("node", node.lifetime_until(expiry.node_unix_s)),
+            ("ca", own_ca.not_before_unix_s..own_ca.not_after_unix_s),
+        ];
+        lifetimes.extend(public.iter().map(|chain| ("public", chain.lifetime_until(chain.public_expiry_unix_s()))));
+        lifetimes
+    }
+
     /// Whether the files on disk can't be used, so that older ones are in force.
     #[must_use]
     pub fn has_refused_files(&self) -> bool {
@@ -223,6 +222,7 @@ impl Tls {
             if let Some(flaw) = flaws.find_map(|(new, old)| new.filter(|_| old.is_none())) {
                 return Err(flaw);
             }
+            self.check_related(&certificates)?;
             let (old, new) = (self.expiry().public_unix_s, certificates.expiry.public_unix_s);
             if let Some(expiry) = new.filter(|expiry| new < old && *expiry < UnixTime::now().as_secs()) {
                 return Err(TlsError {
@@ -235,6 +235,26 @@ impl Tls {
             self.in_force().warn();
         }
         Ok(())
+    }
+
+    /// Checks invariant 4. In each step of a rotation, the old files trust the new certificate, or the new files the old one.
+    fn check_related(&self, new: &Certificates) -> Result<(), TlsError> {
+        let old = self.in_force();
+        let now_unix_s = UnixTime::now().as_secs();
+        let trusts =
+            |one: &Certificates, other: &Certificates| other.node.check_as_server(&one.roots, now_unix_s).is_ok();
+        let works = self.0.has_served.load(Ordering::SeqCst) && self.readiness(SystemTime::now()).is_ok();
+        if !works || trusts(&old, new) || trusts(new, &old) {
+            return Ok(());
+        }
+        let why = "it is from another CA than the files in use, so nodes and clients would refuse this node. To change the \
+                   CA, first add the new one to the old file everywhere. A restart takes these files as they are";
+        Err(TlsError { file: new.files.ca.0.clone(), why: why.to_owned() })
+    }
+
+    /// Notes that the cluster accepts this node with its present files.
+    pub(crate) fn note_serving(&self) {
+        self.0.has_served.store(true, Ordering::SeqCst);
     }
 
     /// Reloads the files every few seconds, until it is dropped.
@@ -302,11 +322,6 @@ impl Tls {
     }
 }
 
-fn has_name(certificate: &CertificateDer<'_>, host: &str) -> bool {
-    let parsed = ParsedCertificate::try_from(certificate).ok().zip(ServerName::try_from(host).ok());
-    parsed.is_some_and(|(certificate, host)| verify_server_name(&certificate, &host).is_ok())
-}
-
 fn role(certificates: Option<&[CertificateDer<'_>]>) -> Option<Role> {
     match certificates?.first()? {
         first if has_name(first, NODE_NAME) => Some(Role::Node),
@@ -362,7 +377,18 @@ impl Files {
         let (for_clients, for_peers, to_peers) =
             configs(&roots, &node, public.as_ref()).map_err(in_words).map_err(wrong(file))?;
         let files = self.clone();
-        Ok(Certificates { for_clients, for_peers, to_peers, node, public, own_ca, refused_as_client, expiry, files })
+        Ok(Certificates {
+            for_clients,
+            for_peers,
+            to_peers,
+            node,
+            public,
+            roots,
+            own_ca,
+            refused_as_client,
+            expiry,
+            files,
+        })
     }
 }
 
@@ -385,34 +411,6 @@ pub fn certificates_in(file: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
 /// The file can't be read or parsed.
 pub fn expiry_of(file: &Path, _ca: &Path) -> Result<u64, TlsError> {
     Ok(certificates_in(file)?[0].not_after_unix_s)
-}
-
-type Configs = (Arc<ServerConfig>, Arc<ServerConfig>, Arc<ClientConfig>);
-
-fn configs(roots: &Arc<RootCertStore>, node: &Chain, public: Option<&Chain>) -> Result<Configs, rustls::Error> {
-    let own = Arc::new(SingleCertAndKey::from(Arc::clone(&node.certified)));
-    let verifier = || WebPkiClientVerifier::builder_with_provider(Arc::clone(roots), provider());
-    let for_clients = verifier().allow_unauthenticated().build().map_err(|error| general(&error))?;
-    let for_peers = verifier().build().map_err(|error| general(&error))?;
-    let serve = |verifier, versions: &[&'static SupportedProtocolVersion]| {
-        let config = ServerConfig::builder_with_provider(provider()).with_protocol_versions(versions)?;
-        let mut config = config.with_client_cert_verifier(verifier).with_cert_resolver(own.clone());
-        // No session is resumed, so that the certificate of each new connection is checked.
-        config.send_tls13_tickets = 0;
-        config.session_storage = Arc::new(NoServerSessionStorage {});
-        Ok::<_, rustls::Error>(config)
-    };
-    // Many proxies and health checks speak TLS 1.2 at most.
-    let (mut for_clients, for_peers) = (serve(for_clients, &[&TLS13, &TLS12])?, serve(for_peers, &[&TLS13])?);
-    if let Some(public) = public {
-        for_clients.cert_resolver = Arc::new(ByName { node: own.clone(), public: Arc::clone(&public.certified) });
-    }
-    for_clients.alpn_protocols = vec![b"http/1.1".to_vec()];
-    let to_peers = ClientConfig::builder_with_provider(provider()).with_protocol_versions(&[&TLS13])?;
-    let mut to_peers = to_peers.with_root_certificates(Arc::clone(roots)).with_client_cert_resolver(own);
-    // A resumed session would keep the old certificates.
-    to_peers.resumption = Resumption::disabled();
-    Ok((Arc::new(for_clients), Arc::new(for_peers), Arc::new(to_peers)))
 }
 
 impl Certificates {

@@ -33,7 +33,7 @@ use self::narrow::NarrowLinks;
 use self::progress::Progress;
 pub(crate) use self::reach::Unanswered;
 pub(crate) use self::verdict::{Trouble, Verdict};
-use crate::consensus::{Voters, are_quorums, members, silent};
+use crate::consensus::{SLOW_SYNC, Voters, are_quorums, members, silent};
 use crate::host::millis;
 use crate::node::Node;
 use crate::peer::{CallLinks, PeerAnswer, PeerCall, Signs, Standing, Vitals, lock};
@@ -142,6 +142,12 @@ impl VitalsPoll {
         let readings = self.readings();
         let reading = readings.get(&id).filter(|reading| self.is_fresh(reading));
         reading.is_some_and(|reading| reading.standing.is_none_or(|standing| standing.is_willing))
+    }
+
+    /// Whether a member's syncs are what `status` calls slow, while this node's are not.
+    pub(crate) fn has_slower_disk(&self, id: NodeId) -> bool {
+        let is_slow = |sync_us: Option<u64>| sync_us.is_some_and(|us| Duration::from_micros(us) > SLOW_SYNC);
+        !is_slow(self.sync_us()) && self.readings().get(&id).is_some_and(|reading| is_slow(reading.vitals.sync_us))
     }
 
     /// Whether this node knows that the cluster has no leader: every voter has said recently that it doesn't lead, except

@@ -29,6 +29,7 @@ fn a_leader_that_is_cut_off_answers_nothing_and_follows_its_successor() {
 fn an_entry_without_a_quorum_is_not_given_up_and_nothing_is_decided_behind_it() {
     play(Plan::plain(3), async |stage| {
         let leader = stage.leader();
+        stage.take(leader, "lifts the counter", LONG_TTL_MS).await;
         let stopped = stage.freeze(&stage.followers(), Freeze::Stopped);
         let doubtful = stage.wish("doubtful", LONG_TTL_MS, 0);
         assert_eq!(stage.ask(Call::to(leader, 400), &doubtful).await, Err(Undecided::Unknown));

@@ -16,6 +16,7 @@ mod partitions;
 mod priorities;
 mod quorum;
 mod requests;
+mod rollbacks;
 mod snapshots;
 mod stage;
 mod swaps;

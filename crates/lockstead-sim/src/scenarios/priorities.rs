@@ -46,6 +46,22 @@ fn a_far_node_leads_only_while_no_other_can() {
 }
 
 #[test]
+fn a_preferred_voter_with_slow_syncs_leads_only_once_they_are_fast_again() {
+    play(with_priorities(&[5, 1, 1]), async |stage| {
+        let term = stage.term();
+        // The ticks of this lock keep the measurements fresh.
+        stage.take(1, "a", LONG_TTL_MS).await;
+        let killed = stage.kill(&[1]);
+        stage.next_leader(term, 2_000).await;
+        let slow = stage.slow_syncs(&[1], 700);
+        stage.heal(killed);
+        check_stays(&stage, 3 * RETURN_MS).await;
+        stage.heal(slow);
+        until_leads(&stage, &[1], 2 * RETURN_MS).await;
+    });
+}
+
+#[test]
 fn a_leader_that_an_operator_has_chosen_stays_for_its_term() {
     play(with_priorities(&[5, 1, 1]), async |stage| {
         for to in [Some(2), None] {

@@ -8,7 +8,7 @@ mod machine;
 mod net;
 mod process;
 
-use std::cell::{RefCell, RefMut};
+use std::cell::{Cell, RefCell, RefMut};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +36,8 @@ pub(crate) struct World {
     pub(crate) dice: Dice,
     pub(crate) net: Net,
     pub(crate) judge: SharedJudge,
+    /// A scenario turns this off before it makes all nodes forget committed entries, which breaks every rule.
+    pub(crate) is_judged: Cell<bool>,
     bug: &'static str,
     machines: Vec<RefCell<Machine>>,
     /// The processes that have ended in this step. A runtime can't be dropped from within a task.
@@ -77,7 +79,7 @@ impl World {
     pub(crate) fn new(plan: Plan, dice: Dice, bug: &'static str) -> Self {
         let machines = (0..plan.machines()).map(|_| RefCell::new(Machine::new(&plan, &dice))).collect();
         let (net, judge) = (Net::new(dice.fork(), plan.latency_ms), SharedJudge::new(&plan));
-        Self { plan, dice, net, judge, bug, machines, ended: RefCell::default() }
+        Self { plan, dice, net, judge, is_judged: Cell::new(true), bug, machines, ended: RefCell::default() }
     }
 
     /// Lets one millisecond pass for the network and the machines.
@@ -91,7 +93,7 @@ impl World {
             machine.step();
             trace::enter(0);
             let (Some(process), Some(node)) = (&machine.process, machine.node) else { continue };
-            if let Some(replica) = process.replica() {
+            if let Some(replica) = process.replica().filter(|_| self.is_judged.get()) {
                 self.judge.lock().look_at(replica, &machine.disk, process.runtime());
             }
             if let Some(why) = process.exit().cloned() {

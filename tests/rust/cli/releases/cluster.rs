@@ -48,7 +48,10 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
         }
 
         let grant = cluster.ask(first, "POST", "/v1/locks/acquire", &json!({"name": "new", "owner": "test"}));
-        assert_eq!(grant.body["fence"], recorded["backup"]["last_fence"].as_u64().unwrap() + 1, "{grant:?}");
+        let last_fence = recorded["backup"]["last_fence"].as_u64().unwrap();
+        // The first release counts from 1, and its tokens must stay small.
+        let step_max = if last_fence < 1 << 32 { 1 } else { lockstead_core::LIFT_MAX };
+        assert!((last_fence + 1..=last_fence + step_max).contains(&grant.body["fence"].as_u64().unwrap()), "{grant:?}");
         // After that grant, because the latch keys of Redisson's unlocks take fencing tokens too.
         for call in recorded["redis"].as_array().into_iter().flatten() {
             let reply = cluster.redis(recorded["key"].as_str().unwrap(), &call["command"]);

@@ -1,0 +1,30 @@
+//! The use of the limits that the arbiter enforces, so that operators hear of one before it is reached.
+
+use super::Table;
+use crate::arbiter::Limits;
+use crate::jobs::JOBS_BYTES_MAX;
+use crate::keys::KEYS_MAX;
+use crate::name::KeyName;
+use crate::notes::{PAUSES_MAX, SEQUENCES_MAX};
+
+impl Table {
+    /// The name, the use and the bound of each limit of the whole cluster.
+    #[must_use]
+    pub fn usage(&self, limits: &Limits) -> Vec<(&'static str, u64, u64)> {
+        vec![
+            ("locks", self.places(), limits.locks_max),
+            ("bytes", self.live_bytes(), limits.bytes_max),
+            ("jobs", self.jobs().count(), limits.jobs_max),
+            ("job_bytes", self.jobs().reserved_bytes(), JOBS_BYTES_MAX),
+            ("sequences", self.notes().sequences(), limits.jobs_max.min(SEQUENCES_MAX)),
+            ("pauses", self.notes().pauses(), PAUSES_MAX),
+            ("keys", self.keys().len() as u64, KEYS_MAX as u64),
+        ]
+    }
+
+    /// The use of an API key's `locks_max`, which bounds its locks, its job records and its sequence numbers alike.
+    #[must_use]
+    pub fn usage_of(&self, key: &KeyName) -> u64 {
+        self.held_with(key).max(self.jobs().made_with(key)).max(self.notes().sequences_of(key))
+    }
+}
