@@ -82,7 +82,7 @@ pub(crate) struct Ca<'a> {
 impl<'a> Ca<'a> {
     /// Makes a CA, the administrator's certificate, and a certificate for each node.
     pub(crate) fn create(dir: &'a Path, layout: Layout, nodes: &[Names]) -> Result<(), Failure> {
-        check_new(dir, nodes)?;
+        check_distinct(nodes)?;
         make_dir(dir).map_err(|error| failed(dir, &error))?;
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(internal)?;
         write(&dir.join("ca.key"), &key.serialize_pem(), Readers::Owner)?;
@@ -116,15 +116,22 @@ impl<'a> Ca<'a> {
 
     /// The names of all nodes that have a certificate in the directory.
     pub(super) fn nodes(&self) -> Result<Vec<Names>, Failure> {
-        let names_in = |file: &PathBuf| {
-            let pem = read(file)?;
-            let names = pem.lines().find_map(|line| line.strip_prefix(NAMES_PREFIX)).ok_or_else(|| {
-                let file = file.display();
-                Failure::usage(format!("{file}: its first line does not say `{NAMES_PREFIX}…`; use `cert add`"))
-            })?;
-            parse_names(names).map_err(Failure::usage)
-        };
-        self.layout.node_files(self.dir)?.iter().map(names_in).collect()
+        self.layout.node_files(self.dir)?.iter().map(|file| names_in(file)).collect()
+    }
+
+    /// Refuses to replace a certificate unless it only gains names. A lost name would shut out the clients that use it.
+    pub(super) fn check_is_new(&self, names: &Names) -> Result<(), Failure> {
+        let there = self.dir.join(names.dir_name());
+        let file = self.layout.tls_dir(there.clone()).join("node.pem");
+        let only_gains = |old: Names| names.0.len() > old.0.len() && old.0.iter().all(|name| names.0.contains(name));
+        if there.is_file() || (file.exists() && !names_in(&file).is_ok_and(only_gains)) {
+            let advice = format!(
+                "To add a name to its certificate, give all names. To remove one, first delete {}",
+                file.display()
+            );
+            return Err(Failure::usage(format!("{} exists already. {advice}", there.display())));
+        }
+        Ok(())
     }
 
     /// Writes the certificates of the CA and of the administrator.
@@ -172,21 +179,22 @@ impl<'a> Ca<'a> {
     }
 }
 
-/// Refuses two nodes that would share a directory, and a node whose directory exists already.
-pub(super) fn check_new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
-    let mut firsts = BTreeSet::new();
-    for names in nodes {
-        if !firsts.insert(&names.0[0]) {
-            let advice = "begin each --node with a name of its own, as in n1,10.0.0.1";
-            return Err(Failure::usage(format!("two nodes have the same first name: {advice}")));
-        }
-        let there = dir.join(names.dir_name());
-        if there.exists() {
-            let advice = "To change the names in its certificate, delete it first";
-            return Err(Failure::usage(format!("{} exists already. {advice}", there.display())));
-        }
+/// Refuses two nodes that would share a directory.
+pub(super) fn check_distinct(nodes: &[Names]) -> Result<(), Failure> {
+    let firsts: BTreeSet<_> = nodes.iter().map(|names| &names.0[0]).collect();
+    if firsts.len() < nodes.len() {
+        let advice = "begin each --node with a name of its own, as in n1,10.0.0.1";
+        return Err(Failure::usage(format!("two nodes have the same first name: {advice}")));
     }
     Ok(())
+}
+
+fn names_in(file: &Path) -> Result<Names, Failure> {
+    let pem = read(file)?;
+    let names = pem.lines().find_map(|line| line.strip_prefix(NAMES_PREFIX)).ok_or_else(|| {
+        Failure::usage(format!("{}: its first line does not say `{NAMES_PREFIX}…`; use `cert add`", file.display()))
+    })?;
+    parse_names(names).map_err(Failure::usage)
 }
 
 fn set_validity(params: &mut CertificateParams, validity: Duration) {

@@ -1,10 +1,10 @@
 //! The configuration of each host in a directory of `setup`, and the instructions that go with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Permissions};
 use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use rustls::pki_types::DnsName;
 
@@ -12,10 +12,33 @@ use super::authority::{Readers, failed, write};
 use super::names::Names;
 use crate::output::{Failure, fitted, shell_word};
 
-const CLIENT_PORT: u16 = 7401;
+pub(super) const CLIENT_PORT: u16 = 7401;
 const PEER_PORT: u16 = 7501;
 /// The other entries of the directory.
 const RESERVED: [&str; 3] = ["admin", "ca.key", "ca.pem"];
+/// The options that an added host doesn't take from the others: its place, its role, and its way into the cluster.
+const OPTIONS_OF_ONE_HOST: &[&str] = &[
+    "node_id",
+    "data_dir",
+    "tls_dir",
+    "listen",
+    "peer_listen",
+    "advertise",
+    "advertise_peer",
+    "peer_route",
+    "leader_priority",
+    "learner",
+    "standby",
+    "bootstrap",
+    "join",
+    "existing_cluster",
+    "existing_cluster_file",
+    "restore",
+    "keys",
+    "hold_off",
+    "holders_are_dead",
+    "fence_floor",
+];
 
 /// The cluster that a host's configuration is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -64,7 +87,8 @@ fn loopback(names: &Names) -> Option<IpAddr> {
 pub(crate) fn write_config(dir: &Path, host: &Names, all: &[Names], cluster: Cluster) -> Result<(), Failure> {
     let folder = dir.join(host.dir_name());
     let file = folder.join("lockstead.toml");
-    write(&file, &config(host, all, cluster), Readers::All)?;
+    let inherited = if cluster == Cluster::Existing { shared_options(dir, all) } else { String::new() };
+    write(&file, &(config(host, all, cluster) + &inherited), Readers::All)?;
     // The service's user has to read them, and most ways to copy them keep their modes. `scp -r` even gives the mode of
     // `tls` to the folder that the host has already, whose group is the service's. The key has a mode of its own.
     let tls = folder.join("tls");
@@ -74,54 +98,27 @@ pub(crate) fn write_config(dir: &Path, host: &Names, all: &[Names], cluster: Clu
     Ok(())
 }
 
-/// Puts the `added` hosts, which are among `all`, into `join` in the older hosts' folders, and the
-/// administrator's endpoints. Returns what is left to do.
-///
-/// An older host may be installed anew from its folder. If its `join` lacked the nodes that have the data, it would
-/// create a second cluster.
-pub(crate) fn extend_lists(dir: &Path, all: &[Names], added: &[Names]) -> Result<String, Failure> {
-    let mut by_hand = Vec::new();
-    let mut change = |file: PathBuf, edit: &dyn Fn(&str) -> Option<String>| {
-        let Some(text) = fs::read_to_string(&file).ok().and_then(|text| edit(&text)) else {
-            by_hand.push(shell_word(&file));
-            return Ok(());
-        };
-        write(&file, &text, Readers::All)?;
-        fs::set_permissions(&file, Permissions::from_mode(0o644)).map_err(|error| failed(&file, &error))
-    };
-    for host in all.iter().filter(|host| !added.contains(host)) {
-        change(dir.join(host.dir_name()).join("lockstead.toml"), &|text| with_join(text, all, added))?;
+/// The options that were added to these hosts' files, as lines for a new one. The leader's limits apply, so a node without
+/// them would change the cluster's rules whenever it leads.
+fn shared_options(dir: &Path, hosts: &[Names]) -> String {
+    let texts =
+        hosts.iter().filter_map(|host| fs::read_to_string(dir.join(host.dir_name()).join("lockstead.toml")).ok());
+    let mut lines = BTreeMap::new();
+    for (key, value) in texts.filter_map(|text| keys_in(&text)).flatten() {
+        let is_own_address = key == "redis_listen" && value.as_str().is_none_or(|at| !at.starts_with("0.0.0.0:"));
+        if !OPTIONS_OF_ONE_HOST.contains(&key.as_str()) && !is_own_address {
+            lines.entry(key).or_insert_with_key(|key| format!("{key} = {value}\n"));
+        }
     }
-    change(dir.join("admin/env.sh"), &|text| {
-        extended(text, ("export LOCKSTEAD_ENDPOINTS='", "'"), &format!(",{}", endpoints(added)))
-    })?;
-    let by_hand =
-        if by_hand.is_empty() { String::new() } else { format!(" Edit these yourself: {}.", by_hand.join(", ")) };
-    Ok(fitted(&format!(
-        "The other hosts' folders and admin/env.sh now list the new hosts.{by_hand} Add them to `join` on the running hosts \
-         too, which needs no restart, and to your clients' endpoints.\nA host that is added never creates a cluster. If \
-         yours has not started yet, run `lockstead setup` again with all hosts."
-    )))
+    let lines: String = lines.into_values().collect();
+    if lines.is_empty() { lines } else { format!("\n# As on the other hosts.\n{lines}") }
 }
 
-/// A configuration whose `join` has the added hosts. `None` if somebody has given the list another form.
-fn with_join(text: &str, all: &[Names], added: &[Names]) -> Option<String> {
-    let keys = |text: &str| text.trim_start_matches('\u{feff}').parse::<toml::Table>().ok();
-    let changed = if keys(text)?.contains_key("join") {
-        extended(text, ("join = [", "]"), &format!(", {}", join_list(added)))?
-    } else {
-        format!("{}\njoin = [{}]\n", text.trim_end(), join_list(all))
-    };
-    keys(&changed).map(|_| changed)
+pub(super) fn keys_in(config: &str) -> Option<toml::Table> {
+    config.trim_start_matches('\u{feff}').parse().ok()
 }
 
-/// Puts `more` before the `end` of the line that has this `start` and `end`.
-fn extended(text: &str, (start, end): (&str, &str), more: &str) -> Option<String> {
-    let line = text.lines().map(str::trim_end).find(|line| line.starts_with(start))?;
-    Some(text.replace(line, &format!("{}{more}{end}", line.strip_suffix(end)?)))
-}
-
-fn join_list(hosts: &[Names]) -> String {
+pub(super) fn join_list(hosts: &[Names]) -> String {
     hosts.iter().map(|names| format!("\"{}:{CLIENT_PORT}\"", names.in_url())).collect::<Vec<_>>().join(", ")
 }
 

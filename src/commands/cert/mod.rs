@@ -2,6 +2,7 @@
 
 mod authority;
 pub(super) mod hosts;
+mod lists;
 mod names;
 
 use std::fs;
@@ -15,10 +16,10 @@ use lockstead_raft::certificates_in;
 
 use crate::output::stdout::print_line;
 use crate::output::{
-    Cell, Column, Exit, Failure, Screen, Tone, escaped, fitted, listing, pastable, shell_word, table, time_until,
+    Cell, Column, Exit, Failure, Screen, Tone, escaped, fitted, listing, pastable, say, shell_word, table, time_until,
 };
 
-use authority::check_new;
+use authority::check_distinct;
 
 pub(super) use authority::{Ca, Layout, Readers, failed, write};
 pub(super) use names::{Names, parse_names};
@@ -36,7 +37,8 @@ const FILES: [&str; 8] =
 pub(crate) enum CertCommand {
     /// Create a CA, and certificates for the nodes and the administrator.
     New(CertArgs),
-    /// Create certificates for more nodes. In a directory of `setup`, they also get their configuration.
+    /// Create certificates for more nodes, or with more names. In a directory of `setup`, new nodes also get their
+    /// configuration.
     Add(CertArgs),
     /// Reissue all certificates with new keys. The CA keeps its own key.
     Renew(DirArgs),
@@ -74,7 +76,8 @@ pub(crate) fn run(command: CertCommand) -> Result<Exit, Failure> {
         }
         CertCommand::Add(CertArgs { dir, nodes }) => {
             let ca = Ca::open(&dir)?;
-            check_new(&dir, &nodes)?;
+            check_distinct(&nodes)?;
+            nodes.iter().try_for_each(|names| ca.check_is_new(names))?;
             if ca.layout == Layout::Hosts {
                 return add_hosts(&ca, &dir, &nodes);
             }
@@ -95,15 +98,24 @@ pub(super) fn new(dir: &Path, nodes: &[Names]) -> Result<(), Failure> {
     Ca::create(dir, Layout::Certificates, nodes)
 }
 
-fn add_hosts(ca: &Ca<'_>, dir: &Path, added: &[Names]) -> Result<Exit, Failure> {
-    let all = [ca.nodes()?, added.to_vec()].concat();
+/// A host that has a configuration keeps it, and gets only a new certificate.
+fn add_hosts(ca: &Ca<'_>, dir: &Path, given: &[Names]) -> Result<Exit, Failure> {
+    let mut all = ca.nodes()?;
+    all.retain(|old| given.iter().all(|names| names.0[0] != old.0[0]));
+    all.extend_from_slice(given);
     hosts::check(dir, &all)?;
-    for names in added {
-        ca.add_node(names)?;
-        hosts::write_config(dir, names, &all, hosts::Cluster::Existing)?;
+    let has_config = |names: &Names| dir.join(names.dir_name()).join("lockstead.toml").exists();
+    let (reissued, added): (Vec<_>, Vec<_>) = given.iter().cloned().partition(has_config);
+    given.iter().try_for_each(|names| ca.add_node(names))?;
+    let mut steps = Vec::new();
+    if !reissued.is_empty() {
+        steps.push(hosts::renewal_instructions(dir, &reissued));
     }
-    let lists = hosts::extend_lists(dir, &all, added)?;
-    print(&format!("{}\n{lists}", hosts::instructions(dir, added)))
+    if !added.is_empty() {
+        added.iter().try_for_each(|names| hosts::write_config(dir, names, &all, hosts::Cluster::Existing))?;
+        steps.extend([hosts::instructions(dir, &added), lists::update(dir, &all, &added)?]);
+    }
+    print(&steps.join("\n"))
 }
 
 fn what_to_copy(dir: &Path, nodes: &[Names]) -> String {
@@ -116,6 +128,13 @@ fn renew(dir: &Path) -> Result<Exit, Failure> {
     ca.write_own()?;
     let nodes = ca.nodes()?;
     nodes.iter().try_for_each(|names| ca.add_node(names))?;
+    let advice = "A node without a folder here got no new certificate: bring its folder back, and renew again";
+    if nodes.is_empty() {
+        say(&format!("NO NODE'S CERTIFICATE WAS RENEWED, only those of the CA and the administrator. {advice}"));
+        return Ok(Exit::Done);
+    }
+    let firsts: Vec<_> = nodes.iter().map(|names| names.0[0].as_str()).collect();
+    say(&format!("renewed the certificates of the CA, the administrator and {}. {advice}", firsts.join(", ")));
     if ca.layout == Layout::Hosts {
         return print(&hosts::renewal_instructions(dir, &nodes));
     }
