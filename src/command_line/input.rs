@@ -31,7 +31,7 @@ pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
         *serve = std::mem::take(serve).mut_args(unset_if_empty);
     }
     let words = with_command_first(&all, env::args_os().collect());
-    let mut all = serve::with_file(all, &words)?;
+    let mut all = serve::with_directory_of_unit(serve::with_file(all, &words)?, &words);
     let given = all.try_get_matches_from_mut(&words).unwrap_or_else(|error| exit_with(error, &words));
     let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| exit_with(error, &words)).command;
     if let args::Command::Serve(options) = &command {

@@ -30,8 +30,8 @@ pub(crate) struct RecoverArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     hold_off: Option<Duration>,
     /// Begin the fencing tokens above N. Needed only if this machine's clock is slow
-    /// and can't be set, because fencing tokens normally begin at the current time in microseconds since 1970. Give the
-    /// right time in that unit, or the highest fencing token ever given out if that is larger.
+    /// and can't be set, because fencing tokens normally begin at tomorrow's time in microseconds since 1970. Give
+    /// that number, or the highest fencing token ever given out if that is larger.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..lineage::FENCE_FLOOR_MAX))]
     fence_floor: Option<u64>,
     /// The --ttl-max-ms of the lost cluster.
@@ -62,7 +62,7 @@ fn description(recovered: &Recovered) -> String {
     let old: Vec<String> = left_behind.iter().map(|path| escaped(&path.display().to_string())).collect();
     format!(
         "node {node_id} ({}) is the only member of the new cluster {}, from all {applied} entries of its log\n{}\nthe old \
-         log is kept and not needed any more: {}",
+         log is kept and not needed any more: {}\nat its next start, the node may have other addresses",
         escaped(api),
         begun.cluster_id,
         lineage::announcement(begun),

@@ -10,6 +10,7 @@
 
 mod check;
 mod config;
+mod data_dir;
 mod enter;
 mod existing;
 mod existing_file;
@@ -38,6 +39,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
+use lockstead_core::Limits;
 use lockstead_raft::{Replica, ReplicaConfig, StopReason, Tls, has_node};
 use lockstead_server::{ServerConfig, serve_while_starting};
 use tokio::runtime::Builder;
@@ -52,6 +54,7 @@ use config::{NodeConfig, StartMode};
 use own_name::{HostNames, LateDns};
 
 pub(crate) use config::{AFTER_HELP, ServeOptions, TTL_MAX_MS_DEFAULT, with_file};
+pub(crate) use data_dir::with_directory_of_unit;
 pub(crate) use guard::{end_process_on_panic, while_opening};
 
 /// How long the leader may take to hand over. That is about eight round trips and three syncs: 2.5 s if these take 200 ms
@@ -91,6 +94,7 @@ async fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Fai
     if let Some(warning) = options.warning() {
         warn!("{warning}");
     }
+    data_dir::warn_of_conflicts(options);
     host::raise_descriptor_limit();
     let tls = options.tls_dir.as_deref().map(Tls::open).transpose();
     let tls = tls.map_err(|error| Failure::usage(format!("--tls-dir: {error}")))?;
@@ -231,6 +235,12 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         drain_grace: SHUTDOWN_GRACE,
         log_lines: STDERR.counts().clone(),
         data_dir: Some(data_dir.clone()),
+        limits: Limits {
+            locks_max: config.options.locks_max,
+            bytes_max: config.options.bytes_max,
+            jobs_max: config.options.jobs_max,
+            ..Limits::default()
+        },
         tls,
         ..ServerConfig::default()
     };

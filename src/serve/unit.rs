@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::system::read_file;
 
@@ -16,6 +16,9 @@ const FOLDERS: [&str; 5] = [
     "/usr/lib/systemd/system",
     "/lib/systemd/system",
 ];
+/// The folder in which systemd makes a `StateDirectory=`.
+const STATE_ROOT: &str = "/var/lib";
+const QUOTES: [char; 2] = ['"', '\''];
 const FILE_BYTES_MAX: u64 = 1_024 * 1_024;
 
 /// The text of the unit, followed by that of its drop-ins. Continued lines are joined.
@@ -28,7 +31,9 @@ impl Unit {
         let unit = Self::read()?;
         let is_config =
             |word: &str| fs::canonicalize(word.trim_start_matches("--config=")).is_ok_and(|it| it == config);
-        let starts_it = unit.words("ExecStart").into_iter().any(is_config);
+        // A quoted word may be a path with spaces, or a whole command for a shell.
+        let starts_it =
+            unit.words("ExecStart").into_iter().flat_map(|word| word.split(' ').chain([word])).any(is_config);
         starts_it.then_some(unit)
     }
 
@@ -50,6 +55,21 @@ impl Unit {
             text.push('\n');
         }
         Some(Self(text.replace("\\\n", " ")))
+    }
+
+    /// The data directory that the unit gives the node. `None` if it gives none, or one that only systemd can work out.
+    pub(super) fn data_dir(&self) -> Option<PathBuf> {
+        let words = self.words("ExecStart");
+        let separate = words.windows(2).find(|pair| pair[0] == "--data-dir").map(|pair| pair[1]);
+        let joined = || words.iter().find_map(|word| word.strip_prefix("--data-dir="));
+        let variable =
+            || self.words("Environment").into_iter().rev().find_map(|it| it.strip_prefix("LOCKSTEAD_DATA_DIR="));
+        let mut dir = separate.or_else(joined).or_else(variable)?.trim_matches(QUOTES).replace("%S", STATE_ROOT);
+        if let [name] = self.words("StateDirectory")[..] {
+            let state = format!("{STATE_ROOT}/{name}");
+            dir = dir.replace("${STATE_DIRECTORY}", &state).replace("$STATE_DIRECTORY", &state);
+        }
+        (dir.starts_with('/') && !dir.contains(['$', '%', '\\'])).then(|| dir.into())
     }
 
     /// The name or the number of the node's user.
@@ -79,8 +99,36 @@ impl Unit {
             if value.trim().is_empty() {
                 words.clear();
             }
-            words.extend(value.split_whitespace().map(|word| word.trim_matches(['"', '\''])));
+            let mut quote = None;
+            let ends_word = |char: char| {
+                if QUOTES.contains(&char) && quote.is_none_or(|open| open == char) {
+                    quote = quote.xor(Some(char));
+                }
+                quote.is_none() && char.is_whitespace()
+            };
+            words.extend(value.split(ends_word).filter(|word| !word.is_empty()).map(|word| word.trim_matches(QUOTES)));
         }
         words
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_data_directory_follows_the_drop_ins() {
+        let check = |drop_in: &str, expected: Option<&str>| {
+            let unit = Unit(format!("{}\n{drop_in}", include_str!("../../deploy/lockstead.service")));
+            assert_eq!(unit.data_dir(), expected.map(PathBuf::from), "{drop_in}");
+        };
+        let starts = |options: &str| format!("ExecStart=\nExecStart=lockstead serve {options}\n");
+        check("", Some("/var/lib/lockstead"));
+        check("StateDirectory=\nStateDirectory=locks", Some("/var/lib/locks"));
+        check(&starts("--data-dir \"/srv/my locks\""), Some("/srv/my locks"));
+        check(&starts("--data-dir=%S/locks"), Some("/var/lib/locks"));
+        check(&(starts("") + "Environment=LOCKSTEAD_DATA_DIR=/srv"), Some("/srv"));
+        check(&starts("--data-dir ${DISK}"), None);
+        check(&starts(""), None);
     }
 }

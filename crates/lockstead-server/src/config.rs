@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lockstead_core::Ttl;
+use lockstead_core::{Limits, Ttl};
 use lockstead_raft::Tls;
 use rustix::process::{Resource, getrlimit};
 
@@ -48,6 +48,8 @@ pub struct ServerConfig {
     pub log_lines: LogLines,
     /// The directory whose free space `/metrics` shows. `None`: it shows none.
     pub data_dir: Option<PathBuf>,
+    /// The limits that this node enforces as leader. The server only warns when one is nearly reached.
+    pub limits: Limits,
 }
 
 impl Default for ServerConfig {
@@ -68,6 +70,7 @@ impl Default for ServerConfig {
             tls: None,
             log_lines: LogLines::default(),
             data_dir: None,
+            limits: Limits::default(),
         }
     }
 }

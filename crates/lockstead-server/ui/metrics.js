@@ -1,14 +1,12 @@
 // The node's metrics, and the rates and latencies between one reading and the next.
 
 /** @typedef {{ name: string, labels: Record<string, string>, value: number }} Series */
-/** @typedef {{ time: number, fence: number, isLeader: boolean, buckets: Map<number, number> }} Reading */
+/** @typedef {{ time: number, holds: number, isLeader: boolean, buckets: Map<number, number> }} Reading */
 /** @typedef {{ time: number, grantsPerSecond: number | null, p50Ms: number | null, p99Ms: number | null }} Sample */
 
 const WINDOW_MS = 300_000;
 /** Readings that are further apart leave a gap in the charts. */
 const GAP_MS = 5000;
-/** A restore raises the fence by far more than a cluster can grant. */
-const GRANTS_PER_SECOND_MAX = 10_000_000;
 /** The routes that never wait for a lock. */
 const QUICK_ROUTES = ["/v1/locks/renew", "/v1/locks/release", "/v1/locks/get"];
 
@@ -54,7 +52,7 @@ export function record(metrics, time) {
   const reading = {
     time,
     isLeader,
-    fence: gauge(metrics, "lockstead_last_fence"),
+    holds: gauge(metrics, "lockstead_holds_total"),
     buckets: latencyBuckets(metrics, isLeader),
   };
   samples = samples.filter((sample) => sample.time > time - WINDOW_MS);
@@ -81,7 +79,7 @@ function between(before, after) {
   // The time goes back when the page corrects its estimate of the node's clock.
   if (!before || time <= before.time || time - before.time > GAP_MS)
     return { time, grantsPerSecond: null, p50Ms: null, p99Ms: null };
-  const rate = ((after.fence - before.fence) * 1000) / (time - before.time);
+  const rate = ((after.holds - before.holds) * 1000) / (time - before.time);
   const counts = [...after.buckets].map(([bound, count]) => ({
     bound,
     count: count - (before.buckets.get(bound) ?? 0),
@@ -92,7 +90,7 @@ function between(before, after) {
     counts.every(({ count }) => count >= 0);
   return {
     time,
-    grantsPerSecond: rate >= 0 && rate < GRANTS_PER_SECOND_MAX ? rate : null,
+    grantsPerSecond: rate >= 0 ? rate : null,
     p50Ms: isComparable ? quantileMs(counts, 0.5) : null,
     p99Ms: isComparable ? quantileMs(counts, 0.99) : null,
   };

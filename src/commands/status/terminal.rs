@@ -39,6 +39,7 @@ pub(super) fn status(screen: Screen, views: &Views) -> String {
     paragraphs([
         facts(screen, rows.map(|(name, fact)| (name, with_addresses(&fact, &addresses)))),
         causes.join("\n"),
+        views.warnings().iter().map(|warning| prose(Tone::Warning, warning)).collect::<Vec<_>>().join("\n"),
         prose(Tone::Plain, &advice(cluster, cluster_id, &views.new_roles)),
         listing(screen, columns, &members),
         measurements(screen, &views.vitals),

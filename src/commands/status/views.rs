@@ -3,20 +3,20 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use lockstead_client::api::{ClusterAnswer, MemberVitals, UnhealthyMember};
+use lockstead_client::api::{ClusterAnswer, MemberBody, MemberVitals, UnhealthyMember};
 use lockstead_client::{CallError, Client, Endpoint, Reply};
 use serde::Deserialize;
 
 use super::endpoints::{Endpoints, Response};
 use super::health::{has_unhealthy_leader, nodes, silent, voters_surely_missing};
 use super::members::{NewRoles, new_roles};
-use super::overload;
-use crate::options::{ApiArgs, client};
-use crate::output::{Failure, escaped};
-use crate::runtime::print_refusal;
+use super::{overload, warnings};
+use crate::output::escaped;
 
 /// How long a node may take to send its view of the cluster. It answers without asking other nodes.
 pub(super) const ANSWER_TIME_MAX: Duration = Duration::from_secs(3);
+/// The same for a member that is not among the endpoints. It is short, because a firewall may hide that member.
+const UNLISTED_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// The nodes' views of their cluster.
 pub(super) struct Views {
@@ -28,6 +28,8 @@ pub(super) struct Views {
     pub(super) new_roles: NewRoles,
     pub(super) endpoints: Endpoints,
     all: Vec<Response>,
+    /// See [`Views::ask_other_members`].
+    unlisted: Vec<Response>,
 }
 
 /// The part of a view that nodes of earlier releases don't send.
@@ -40,19 +42,19 @@ pub(super) struct Measured {
 
 impl Views {
     /// Asks all endpoints at once. If none answers, tries them in turn until `--timeout` is over.
-    pub(super) async fn ask(api: &ApiArgs) -> Result<Self, Failure> {
-        let (client, time_max) = (client(&api.nodes)?, api.nodes.timeout.min(ANSWER_TIME_MAX));
-        let mut all = ask_all(&client, time_max).await;
+    pub(super) async fn ask(client: &Client, timeout: Duration) -> Result<Self, CallError> {
+        let time_max = timeout.min(ANSWER_TIME_MAX);
+        let mut all = ask_all(client, client.endpoints(), time_max).await;
         let answers = all.iter().filter_map(|(_, response)| response.as_ref().ok());
         let best = if let Some(reply) = answers.max_by_key(|reply| rank(&reply.outcome)) {
             reply.clone()
         } else {
-            let late = client.cluster().await.map_err(|error| print_refusal(error, api))?;
+            let late = client.cluster().await?;
             // The others may be back by now, too.
-            all = ask_all(&client, time_max).await;
+            all = ask_all(client, client.endpoints(), time_max).await;
             late
         };
-        let mut best = of_the_leader(&client, &best.outcome, time_max).await.unwrap_or(best);
+        let mut best = of_the_leader(client, &best.outcome, time_max).await.unwrap_or(best);
         let Measured { vitals, mut unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
         let replies = all.iter().filter_map(|(_, response)| response.as_ref().ok());
         for own in
@@ -64,7 +66,37 @@ impl Views {
         unhealthy.sort_by_key(|member| member.id);
         adopt_leaders_verdict(&mut best.outcome, &vitals);
         let endpoints = Endpoints::judge(&best, &unhealthy, &all);
-        Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, endpoints, all })
+        Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, endpoints, all, unlisted: Vec::new() })
+    }
+
+    /// Asks the running members that no endpoint leads to, because only a node itself knows its certificates and its memory.
+    pub(super) async fn ask_other_members(&mut self, client: &Client) {
+        let cluster = &self.best.outcome;
+        let others =
+            cluster.members.iter().filter(|member| member.reachable != Some(false) && !self.has_answered(member.id));
+        let endpoints = others.filter_map(|member| endpoint_of(member, client.endpoints()));
+        let endpoints: Vec<_> = endpoints.filter(|endpoint| !client.endpoints().contains(endpoint)).collect();
+        let mut responses = ask_all(client, &endpoints, UNLISTED_TIME_MAX).await;
+        responses.retain(|(_, response)| response.as_ref().is_ok_and(|it| it.outcome.cluster_id == cluster.cluster_id));
+        self.unlisted = responses;
+    }
+
+    /// The nodes that have answered.
+    pub(super) fn replies(&self) -> impl Iterator<Item = (&Endpoint, &Reply<ClusterAnswer>)> {
+        self.all.iter().chain(&self.unlisted).filter_map(|(at, response)| Some((at, response.as_ref().ok()?)))
+    }
+
+    pub(super) fn has_answered(&self, id: u64) -> bool {
+        self.replies().any(|(_, reply)| reply.outcome.node_id == id)
+    }
+
+    /// The endpoints that have not answered.
+    pub(super) fn failures(&self) -> impl Iterator<Item = (&Endpoint, &CallError)> {
+        self.all.iter().filter_map(|(at, response)| Some((at, response.as_ref().err()?)))
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        warnings::lines([&self.best].into_iter().chain(self.replies().map(|(_, reply)| reply)))
     }
 
     /// Whether there is one cluster, with a healthy leader and a quorum.
@@ -79,7 +111,7 @@ impl Views {
     }
 
     pub(super) fn overloads(&self) -> Vec<String> {
-        overload::lines(self.all.iter().filter_map(|(_, response)| response.as_ref().ok()).chain([&self.best]))
+        overload::lines(self.replies().map(|(_, reply)| reply).chain([&self.best]))
     }
 
     /// One line for each endpoint that has a different view, or that does not answer.
@@ -94,9 +126,9 @@ impl Views {
     }
 }
 
-async fn ask_all(client: &Client, time_max: Duration) -> Vec<Response> {
-    let asking = client.endpoints().iter().map(|endpoint| client.cluster_at(endpoint, time_max));
-    client.endpoints().iter().cloned().zip(join_all(asking).await).collect()
+async fn ask_all(client: &Client, endpoints: &[Endpoint], time_max: Duration) -> Vec<Response> {
+    let asking = endpoints.iter().map(|endpoint| client.cluster_at(endpoint, time_max));
+    endpoints.iter().cloned().zip(join_all(asking).await).collect()
 }
 
 /// Only a node itself knows that its data is lost. For the others it is silent.
@@ -127,10 +159,15 @@ async fn of_the_leader(client: &Client, seen: &ClusterAnswer, time_max: Duration
     (reply.outcome.cluster_id == seen.cluster_id).then_some(reply)
 }
 
-/// The endpoint of a follower's leader. A member's address has no scheme, so it gets that of the `given` endpoints.
+/// The endpoint of a follower's leader.
 fn leader_endpoint(seen: &ClusterAnswer, given: &[Endpoint]) -> Option<Endpoint> {
     let leader = seen.leader.filter(|leader| *leader != seen.node_id)?;
-    let endpoint: Endpoint = seen.members.iter().find(|member| member.id == leader)?.api.parse().ok()?;
+    endpoint_of(seen.members.iter().find(|member| member.id == leader)?, given)
+}
+
+/// A member's address has no scheme, so it gets that of the `given` endpoints.
+fn endpoint_of(member: &MemberBody, given: &[Endpoint]) -> Option<Endpoint> {
+    let endpoint: Endpoint = member.api.parse().ok()?;
     Some(if given.iter().any(Endpoint::is_tls) { endpoint.over_tls() } else { endpoint })
 }
 

@@ -152,8 +152,8 @@ pub(crate) struct ServeOptions {
     #[arg(long, value_name = "WHAT", value_enum)]
     pub(crate) keys: Option<BackupKeys>,
     /// With --restore: begin the fencing tokens above N. Needed only if this machine's
-    /// clock is slow and can't be set, because they normally begin at the current time in microseconds since 1970. Give
-    /// the right time in that unit, or the highest fencing token ever given out if that is larger.
+    /// clock is slow and can't be set, because they normally begin at tomorrow's time in microseconds since 1970. Give
+    /// that number, or the highest fencing token ever given out if that is larger.
     #[arg(long, value_name = "N", value_parser = integer_in(0..=lineage::FENCE_FLOOR_MAX - 1))]
     pub(crate) fence_floor: Option<u64>,
 
@@ -381,6 +381,13 @@ pub(crate) fn with_file<T: Into<OsString> + Clone>(
         *serve = with_keys.map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
     }
     Ok(command)
+}
+
+/// The `data_dir` that a configuration file names, whether or not an option wins over it.
+pub(super) fn data_dir_in(file: &Path) -> Option<PathBuf> {
+    // A pipe can't be read a second time.
+    let keys: Table = file.is_file().then(|| read(file))?.ok()?.parse().ok()?;
+    keys.get("data_dir")?.as_str().map(PathBuf::from)
 }
 
 fn read(file: &Path) -> Result<String, String> {

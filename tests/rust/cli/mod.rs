@@ -33,6 +33,7 @@ mod releases;
 mod reruns;
 mod restore;
 mod run;
+mod runbooks;
 mod schedule;
 mod serve;
 mod setup;

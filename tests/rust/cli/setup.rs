@@ -67,6 +67,48 @@ fn an_added_host_is_listed_in_the_older_folders() {
 }
 
 #[test]
+fn a_new_host_replaces_one_whose_folder_was_deleted_and_gets_the_options_of_the_others() {
+    let home = TempDir::new().unwrap();
+    let text = |file: &str| fs::read_to_string(home.path().join("c").join(file)).unwrap();
+    sh(&home, r"lockstead setup c --node=n{1..3}; printf 'ttl_max_ms = 60000\nnode_id = 3\n' >>c/n3/lockstead.toml")
+        .must_exit(0);
+    let added = sh(&home, "rm -r c/n2; lockstead cert add c --node n4").must_exit(0);
+    assert!(added.stdout.contains("were taken out: n2."), "{added:?}");
+    for host in ["n1", "n3", "n4"] {
+        assert!(text(&format!("{host}/lockstead.toml")).contains(r#"join = ["n1:7401", "n3:7401", "n4:7401"]"#));
+    }
+    assert!(text("n4/lockstead.toml").ends_with("hosts.\nttl_max_ms = 60000\n"));
+
+    // These hosts still run: their folders were only moved there.
+    let renewed = sh(&home, "mv c/n? .; lockstead cert renew c").must_exit(0);
+    assert!(renewed.stderr.contains("NO NODE'S CERTIFICATE WAS RENEWED"), "{renewed:?}");
+    sh(&home, "lockstead cert add c --node n1; lockstead cert add c --node n3").must_exit(0);
+    assert!(text("admin/env.sh").contains("ENDPOINTS='https://n1:7401,https://n3:7401,https://n4:7401'\n"));
+}
+
+#[test]
+fn other_names_in_a_certificate_change_no_other_file() {
+    let home = TempDir::new().unwrap();
+    sh(&home, "lockstead setup c --node n1 --node n2; echo '# edited' >>c/n1/lockstead.toml; cp -r c old").must_exit(0);
+    for (before, names) in [(":", "n1,locks.example"), ("rm c/n1/tls/node.pem", "n1")] {
+        let reissued = sh(&home, &format!("{before}; lockstead cert add c --node {names}")).must_exit(0);
+        assert!(reissued.stdout.contains("ssh root@n1 systemctl reload"), "{reissued:?}");
+        assert!(sh(&home, "diff -qr old c").only_line().contains("c/n1/tls/node.pem"));
+        assert!(sh(&home, "lockstead cert show c").stdout.contains(&format!(" {names},127.0.0.1")));
+    }
+}
+
+#[test]
+fn a_data_directory_in_the_file_that_an_option_overrides_gets_a_warning() {
+    let home = TempDir::new().unwrap();
+    sh(&home, r#"mkdir d; ln -s d link; echo 'data_dir = "d"' >f"#).must_exit(0);
+    let check =
+        |dir| sh(&home, &format!("lockstead serve --check --bootstrap --config f --data-dir {dir}")).must_exit(0);
+    assert!(check("other").stderr.contains("IS IGNORED: the node uses other, not d."));
+    assert!(!check("link").stderr.contains("IS IGNORED"));
+}
+
+#[test]
 fn nothing_is_overwritten_and_wrong_hosts_leave_nothing_behind() {
     let home = TempDir::new().unwrap();
     for (nodes, why) in [

@@ -73,6 +73,24 @@ fn wrong_files_are_named_and_stop_a_start_but_no_node_that_runs() {
 }
 
 #[test]
+fn a_running_node_refuses_the_files_of_an_unrelated_ca_but_follows_a_rotation_to_it() {
+    let (cluster, certs, home) = start(1);
+    let node = cluster.nodes().next().unwrap();
+    let other = of_another_ca(home.path());
+    let [ca_file, node_file] = ["127.0.0.1/ca.pem", NODE_PEM].map(|file| certs.dir().join(file));
+    let old_node = read(&certs, NODE_PEM);
+    fs::write(&ca_file, read(&other, "ca.pem")).unwrap();
+    replace(node, &node_file, &read(&other, NODE_PEM), "it is from another CA than the files in use");
+    assert!(node.api().cluster().unwrap().text.contains("it can't use its new certificates"));
+    cluster.must_work();
+
+    fs::write(&node_file, old_node).unwrap();
+    replace(node, &ca_file, &(read(&certs, "ca.pem") + &read(&other, "ca.pem")), "now using the new");
+    replace(node, &node_file, &read(&other, NODE_PEM), "now using the new");
+    replace(node, &ca_file, &read(&other, "ca.pem"), "now using the new");
+}
+
+#[test]
 fn a_node_with_the_files_of_another_cluster_joins_once_it_gets_the_right_ones() {
     let (cluster, certs, home) = start(1);
     let (other, address) = (of_another_ca(home.path()), free_address());

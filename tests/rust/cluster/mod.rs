@@ -41,7 +41,7 @@ mod redis;
 mod renewals;
 mod restarts;
 mod searches;
-mod secure;
+pub(crate) mod secure;
 mod separate_clusters;
 mod sharing;
 mod slow_clients;

@@ -64,8 +64,11 @@ fn finish_names_a_member_that_is_down_and_succeeds_once_it_is_back() {
     cluster.node(down).start();
     cluster.wait_until_ready();
     check(&cluster, asked, &["upgrade", "status"], 0, "Run `lockstead upgrade finish`");
+    check(&cluster, asked, &["status", "--wait=1m"], 0, "WARNING: an upgrade is not finished");
+    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(1.0));
     check(&cluster, asked, &["upgrade", "finish"], 0, &format!("at level {NEWEST}"));
     check(&cluster, leader, &["upgrade", "status", "--json"], 0, &format!(r#""level":{NEWEST}"#));
+    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(0.0));
     assert_eq!(marks(&cluster), [NEWEST; 3]);
     cluster.node(down).kill();
     check(&cluster, leader, &["upgrade", "finish"], 0, &format!("already at level {NEWEST}"));

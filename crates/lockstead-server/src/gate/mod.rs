@@ -192,6 +192,10 @@ impl<N: Locks> Gate<N> {
         }
     }
 
+    pub(crate) fn waiting_room_percent(&self) -> u64 {
+        self.waiting_room.percent_used()
+    }
+
     /// How much of this node's capacity renewals take, in percent; `None` unless that is near the limit.
     pub(crate) fn high_renewal_load(&self) -> Option<u64> {
         Some(self.renewal_percent.load(Ordering::Relaxed)).filter(|percent| *percent >= renewal_load::PERCENT_MAX)

@@ -14,12 +14,13 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeLab
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 
+use super::outlook::{Outlook, Sources};
 use crate::node::{Node, not_ready_reason};
 
 /// The collector of the gauges about a node and its cluster.
 pub(super) struct ClusterMetrics<N> {
     pub(super) node: N,
-    pub(super) tls: Option<Tls>,
+    pub(super) sources: Sources,
 }
 
 impl<N> fmt::Debug for ClusterMetrics<N> {
@@ -36,15 +37,19 @@ impl<N: Node> Collector for ClusterMetrics<N> {
         let mut gauges = Gauges(encoder);
         gauges.readiness(&readiness)?;
         gauges.node(&view)?;
-        if let Ok(fence) = self.node.read_now(|table| table.last_fence().0) {
-            gauges.gauge("last_fence", "The highest fencing token granted. Each grant raises it by one.", fence)?;
+        if let Ok((fence, holds)) = self.node.read_now(|table| (table.last_fence().0, table.grants_applied())) {
+            gauges.gauge("last_fence", "The highest fencing token granted.", fence)?;
+            let text = "New holds of the whole cluster that this node has applied.";
+            let mut counter = gauges.0.encode_descriptor("holds", text, None, MetricType::Counter)?;
+            counter.encode_counter::<[(&str, &str); 0], _, u64>(&holds, None)?;
         }
         let others: BTreeSet<_> = self.node.other_clusters().into_values().map(|id| id.0).collect();
         gauges.gauge("other_clusters", "Separate clusters that answer at the addresses in --join.", others.len())?;
         gauges.addresses(&view.members)?;
         gauges.health(&view.members, &self.node.unhealthy())?;
         gauges.vitals(&self.node.vitals(&view))?;
-        if let Some(tls) = &self.tls {
+        gauges.outlook(self.sources.outlook(&self.node, &view))?;
+        if let Some(tls) = &self.sources.tls {
             gauges.certificates(tls)?;
         }
         // Only the leader knows how far the others are.
@@ -76,6 +81,19 @@ impl Gauges<'_> {
         let text = "How long the first request that waits for a lock on this leader has waited.";
         self.seconds("longest_wait", text, view.longest_wait_ms.unwrap_or(0))?;
         self.seconds("hold_off", "For how long nothing is granted, after a restore or recovery.", view.hold_off_ms)
+    }
+
+    fn outlook(&mut self, outlook: Outlook) -> fmt::Result {
+        self.family("limit_used_ratio", "The share of a limit that is in use.", "limit", outlook.used)?;
+        self.family(
+            "expires_soon",
+            "Certificates and API keys that expire soon for their lifetime.",
+            "of",
+            outlook.expiring,
+        )?;
+        let Some(is_unfinished) = outlook.is_upgrade_unfinished else { return Ok(()) };
+        let text = "1 while the members run different versions, or know a higher level than the cluster has.";
+        self.gauge("upgrade_unfinished", text, u64::from(is_unfinished))
     }
 
     fn certificates(&mut self, tls: &Tls) -> fmt::Result {

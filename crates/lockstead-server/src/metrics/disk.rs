@@ -17,7 +17,9 @@ use tokio::time::sleep;
 const MEASURE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
+#[expect(clippy::struct_field_names, reason = "the unit stands last")]
 struct Space {
+    used_bytes: u64,
     free_bytes: u64,
     capacity_bytes: u64,
 }
@@ -27,6 +29,11 @@ struct Space {
 pub(crate) struct DiskMetrics(watch::Sender<Option<Space>>);
 
 impl DiskMetrics {
+    /// The bytes in use, and the most that this user can bring them to. `df` computes its percentage from the same.
+    pub(super) fn usage(&self) -> Option<(u64, u64)> {
+        self.0.borrow().map(|space| (space.used_bytes, space.used_bytes + space.free_bytes))
+    }
+
     /// Measures until it is dropped. Without a directory it returns at once.
     pub(crate) async fn measure(&self, data_dir: Option<PathBuf>) {
         let Some(data_dir) = data_dir else { return };
@@ -60,5 +67,9 @@ fn space_at(path: &Path) -> Option<Space> {
     let stats = rustix::fs::statvfs(path).ok().filter(|stats| stats.f_blocks > 0)?;
     // A gauge is a signed number.
     let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize).min(i64::MAX.unsigned_abs() - 1);
-    Some(Space { free_bytes: bytes(stats.f_bavail), capacity_bytes: bytes(stats.f_blocks) })
+    Some(Space {
+        used_bytes: bytes(stats.f_blocks.saturating_sub(stats.f_bfree)),
+        free_bytes: bytes(stats.f_bavail),
+        capacity_bytes: bytes(stats.f_blocks),
+    })
 }

@@ -1,8 +1,9 @@
 //! The metrics that `GET /metrics` shows, and their registry.
 //!
 //! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log.
-//! `cluster` and `jobs` are gauges that are read from the node at each scrape. `process` and `disk` ask the operating
-//! system. The metrics of Raft and of the store belong to `lockstead-raft`, and the node registers them here.
+//! `cluster` and `jobs` are gauges that are read from the node at each scrape. `process`, `disk` and `memory` ask the
+//! operating system. `outlook` finds what will break next, for `cluster` and for the node's status.
+//! The metrics of Raft and of the store belong to `lockstead-raft`, and the node registers them here.
 //!
 //! To add a metric, put it into the file of its subject. A gauge that another folder sets is a field of [`Metrics`].
 
@@ -10,6 +11,8 @@ mod cluster;
 mod disk;
 mod jobs;
 mod log_lines;
+mod memory;
+mod outlook;
 mod process;
 mod requests;
 
@@ -26,9 +29,11 @@ use self::cluster::ClusterMetrics;
 use self::disk::DiskMetrics;
 use self::jobs::JobMetrics;
 pub use self::log_lines::LogLines;
+use self::outlook::Sources;
+pub(crate) use self::outlook::Warning;
 use self::process::ProcessMetrics;
 use self::requests::RequestMetrics;
-use crate::config::ServerConfig;
+use crate::config::{ServerConfig, within_descriptor_limit};
 use crate::jobs::overdue::Overdue;
 use crate::node::Node;
 
@@ -49,6 +54,7 @@ pub(crate) struct Metrics {
     /// From 0 to 1.
     pub(crate) renewal_load: Gauge<f64, AtomicU64>,
     pub(crate) disk: DiskMetrics,
+    pub(crate) sources: Sources,
     /// The lists of jobs use it too.
     pub(crate) overdue: Arc<Overdue>,
 }
@@ -62,7 +68,15 @@ impl Metrics {
         let prefixed = registry.sub_registry_with_prefix("lockstead");
         node.register_metrics(prefixed);
         config.log_lines.register(prefixed);
-        prefixed.register_collector(Box::new(ClusterMetrics { node: node.clone(), tls: config.tls.clone() }));
+        let disk = DiskMetrics::default();
+        let sources = Sources {
+            limits: config.limits,
+            tls: config.tls.clone(),
+            disk: disk.clone(),
+            connections: connections.clone(),
+            connections_max: within_descriptor_limit(config.connections_max) as u64,
+        };
+        prefixed.register_collector(Box::new(ClusterMetrics { node: node.clone(), sources: sources.clone() }));
         let overdue = Arc::new(Overdue::new(config.overdue_after));
         prefixed.register_collector(Box::new(JobMetrics::new(node.clone(), Arc::clone(&overdue), config)));
         prefixed.register("watchers", "Open streams of watch", watchers.clone());
@@ -80,7 +94,6 @@ impl Metrics {
             "Cycles of waits on this leader that have lasted",
             possible_deadlocks.clone(),
         );
-        let disk = DiskMetrics::default();
         prefixed.register_collector(Box::new(disk.clone()));
         let registry = Arc::new(Mutex::new(registry));
         Self {
@@ -93,6 +106,7 @@ impl Metrics {
             waiting_room_used,
             renewal_load,
             disk,
+            sources,
             overdue,
         }
     }

@@ -104,7 +104,7 @@ fn member(id: NodeId, role: MemberRole, reachable: Option<bool>, lag: Option<u64
 
 /// The values of the gauges that are asked of the node at each scrape.
 async fn gauges(server: &Server) -> Vec<String> {
-    const COUNTED_ELSEWHERE: [&str; 13] = [
+    const COUNTED_ELSEWHERE: [&str; 16] = [
         "lockstead_build_info",
         "lockstead_peer_info",
         "lockstead_http_",
@@ -115,6 +115,9 @@ async fn gauges(server: &Server) -> Vec<String> {
         "lockstead_renewal_load_",
         "lockstead_waiting_room_",
         "lockstead_last_fence",
+        "lockstead_holds",
+        "lockstead_limit_used_",
+        "lockstead_upgrade_unfinished",
         "lockstead_log_lines_",
         "lockstead_fake_",
         "lockstead_jobs",

@@ -28,6 +28,7 @@ use crate::http::body::{read, refuse_query};
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
 use crate::http::state::Shared;
+use crate::metrics::Warning;
 use crate::node::{Admin, Node};
 
 const OCTETS: &str = "application/octet-stream";
@@ -115,13 +116,18 @@ struct View {
     /// How much of the answering node's capacity as leader renewals have taken in the last 30 seconds. Absent below 70.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     renewal_load_percent: Option<u64>,
+    /// What will break next, as far as the answering node knows. Absent if there is nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<Warning>,
 }
 
 async fn cluster<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Request) -> HttpResult {
     refuse_query(request.uri())?;
     // Read in this order, so that a node that has just founded a cluster never looks empty and idle.
     let (bootstrapping, cluster) = (shared.node.is_bootstrapping(), shared.node.view());
+    let outlook = shared.metrics.sources.outlook(&shared.node, &cluster);
     let view = View {
+        warnings: outlook.with_waiting_room(cluster.node_id, shared.gate.waiting_room_percent()).warnings,
         vitals: shared.node.vitals(&cluster),
         unhealthy: shared.node.unhealthy(),
         successors: shared.node.successors(),

@@ -1,0 +1,102 @@
+//! What the runbooks rely on: the gate of `status --wait`, its warnings, and a recovery on another host.
+
+use std::fs;
+
+use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use rustix::process::Signal;
+
+use crate::cli::run::run;
+use crate::cluster::secure;
+use crate::harness::clock::{eventually, secs};
+use crate::harness::cluster::{Cluster, Setup};
+use crate::harness::locker::take;
+use crate::harness::ports::free_address;
+
+#[test]
+fn the_gate_passes_only_once_a_restarted_node_is_back() {
+    let mut cluster = Setup::steady(3).start();
+    let (leader, [restarted, _]) = cluster.leader_and_others();
+    cluster.node(restarted).kill();
+    // The leader still takes it for healthy, and no endpoint leads to it.
+    let stopped = run(&[cluster.api(leader)], &["status", "--wait=1s"]).must_exit(69);
+    assert!(stopped.stderr.contains(&format!("node {restarted}")), "{stopped:?}");
+    run(&cluster.apis(), &["status"]).must_exit(0);
+
+    cluster.node(restarted).start();
+    run(&cluster.apis(), &["status", "--wait=1m"]).must_exit(0);
+    assert!(cluster.api(restarted).is_ready());
+    cluster.node(restarted).kill();
+    cluster.node(restarted).start();
+    run(&[cluster.api(restarted)], &["status", "--ready", "--wait=1m"]).must_exit(0);
+
+    cluster.node(restarted).kill();
+    cluster.node(restarted).wipe();
+    cluster.restart_as(restarted, &["--standby"]);
+    run(&cluster.apis(), &["status", "--wait=2s"]).must_exit(69);
+}
+
+#[test]
+fn a_limit_gets_a_warning_from_four_fifths_on() {
+    let cluster = Setup::of(1).with_args(&["--locks-max=5"]).start();
+    for held in 1..=4 {
+        take(&cluster.api(1), &held.to_string(), secs(600));
+        let shown = run(&cluster.apis(), &["status"]).must_exit(0).stdout;
+        assert_eq!(shown.contains("\nWARNING: the limit `locks` is"), held == 4, "{shown}");
+    }
+    let metrics = cluster.api(1).read("/metrics").unwrap();
+    for line in ["lockstead_limit_used_ratio{limit=\"locks\"} 0.8\n", "lockstead_holds_total 4\n"] {
+        assert!(metrics.text.contains(line), "{metrics:?}");
+    }
+}
+
+#[test]
+fn certificates_and_keys_near_their_end_get_a_warning_also_on_nodes_that_are_no_endpoint() {
+    let (cluster, certs, _home) = secure::start(2);
+    let endpoint = format!("--endpoints=https://{}", cluster.api(cluster.leader()).address);
+    let [ca, cert] = [("ca", "ca.pem"), ("cert", "admin.pem")]
+        .map(|(it, file)| format!("--{it}={}", certs.dir().join(file).display()));
+    let admin = |args: &[&str]| run(&[], &[args, &[&endpoint, &ca, &cert]].concat()).stdout;
+    admin(&["key", "new", "fresh", "--allow=read:*", "--expires=1d"]);
+    assert!(!admin(&["status"]).contains("expire"));
+
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(["locks.example".to_owned()]).unwrap();
+    params.not_after = date_time_ymd(2001, 1, 1);
+    let public = key.serialize_pem() + &params.self_signed(&key).unwrap().pem();
+    fs::write(certs.dir().join("127.0.0.1/public.pem"), public).unwrap();
+    cluster.nodes().for_each(|node| node.signal(Signal::HUP));
+    eventually("both nodes are named", secs(30), || {
+        (admin(&["status"]).matches("its certificate in public.pem has expired").count() == 2).then_some(())
+    });
+    assert!(cluster.api(1).read("/metrics").unwrap().text.contains("lockstead_expires_soon{of=\"public\"} 1\n"));
+
+    // The warning lasts only for the last fifth of a key's life, so each look has a key of its own coming.
+    let mut number = 0;
+    eventually("a key is named", secs(60), || {
+        number += 1;
+        admin(&["key", "new", &format!("brief-{number}"), "--allow=read:*", "--expires=4s"]);
+        admin(&["status"]).contains("WARNING: the API key brief-").then_some(())
+    });
+}
+
+#[test]
+fn a_recovered_node_takes_other_addresses_at_its_first_start_only() {
+    let mut cluster = Cluster::start(1);
+    let id = cluster.api(1).cluster().unwrap().body["cluster_id"].as_str().unwrap().to_owned();
+    let node = cluster.node(1);
+    node.kill();
+    run(&[], &["recover", "--data-dir", node.dir.to_str().unwrap(), "--confirm", &id, "--holders-are-dead"])
+        .must_exit(0);
+    let peer = free_address().to_string();
+    node.set_option("--peer-listen", &peer);
+    node.start();
+    eventually("it has moved", secs(30), || {
+        (node.api().cluster().ok()?.body["members"][0]["peer"] == peer).then_some(())
+    });
+    take(&node.api(), "L", secs(60));
+
+    node.kill();
+    node.set_option("--peer-listen", &free_address().to_string());
+    node.start();
+    assert_eq!(node.wait_for_exit(secs(30)).code(), Some(2));
+}
