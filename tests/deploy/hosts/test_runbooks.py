@@ -104,7 +104,7 @@ def test_the_last_disk_is_recovered_on_a_host_with_a_new_name(network: Network, 
     add_hosts(network, ["n5.example"], package)
     said = run(mentioned("membership.md", "Grow", "lockstead cert add").replace("10.0.0.4", "n5.example"))
     run(commands_in(said, "(?:scp|ssh)"))
-    run(mentioned("membership.md", "Grow", "lockstead status"))
+    run(mentioned("membership.md", "Grow", "lockstead status --ready").replace("10.0.0.4", "n5.example"))
     expect_voters([NEW_HOST, "n5.example"])
     end_hold_off()
     assert next_fence() > old_fence
