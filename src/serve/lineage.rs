@@ -24,7 +24,7 @@ pub(crate) fn refusal(error: &LineageError) -> String {
     match error {
         LineageError::ClockBehind(_) => format!(
             "{error}, so that its fences might have been issued before: set the clock, or give --fence-floor N, at least \
-             the highest fence ever issued"
+             the highest fence ever issued. The floor is also needed if this clock is right, and an earlier one was ahead"
         ),
         LineageError::FencesUsedUp(_) => error.to_string(),
     }

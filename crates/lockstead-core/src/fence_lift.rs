@@ -10,21 +10,30 @@
 //! Invariants:
 //! 1. A lift is smaller than [`LIFT_MAX`], and ends at or below the clock in microseconds.
 //! 2. Lifts don't add up: several end at the same mark as the last one alone. That makes forgotten elections harmless,
-//!    and bounds the effect of a wrong clock. There are two exceptions. Grants overtake their mark if they average over a
-//!    thousand per second, and the mark below catches up with an idle counter once in a thousand days.
+//!    and bounds the effect of a wrong clock. ADR 18 lists the exceptions.
+//! 3. A restored counter is not lifted until true time has passed it. Lease time proves that, whatever the wall clock says.
 
 use crate::identity::ClusterId;
-use crate::units::{FENCE_MAX, Fence, WallTime};
+use crate::table::Table;
+use crate::units::{FENCE_MAX, Fence, LeaseTime, WallTime};
 
 /// The bound of a lift: a day in microseconds. A restore starts this far ahead of the clock, which has caught up by the end
 /// of the default hold-off.
 pub const LIFT_MAX: u64 = 86_400_000_000;
-/// A counter that is only this far above a mark stays, because the clocks of two leaders may differ by two seconds.
-const SKEW_MAX: u64 = 2_000;
+/// A counter that is only this far above a mark stays. So a clock that has stepped back by up to two days takes no further step.
+const SKEW_MAX: u64 = 2 * 86_400_000;
+/// The lease time after which the clock has surely caught up with a restored counter.
+const LEAD_LASTS_MS: u64 = 25 * 3_600_000;
 /// The oldest clusters count from 1, and their users may keep tokens in 32 bits. Such a counter is never lifted.
 const LIFTED_MIN: u64 = 1 << 32;
 /// A counter is never lifted beyond this, so that a wrong clock can't use up the tokens.
 const LIFTED_MAX: u64 = FENCE_MAX.0 / 2;
+
+/// Whether a restore has set the counter ahead of the clock so recently that a lift would add to its lead (invariant 3).
+/// Only a restored lineage has a hold-off, even if that is of no length.
+pub(crate) fn has_lead(table: &Table) -> bool {
+    table.no_grant_before() > LeaseTime(0) && table.time() < table.no_grant_before().plus_ms(LEAD_LASTS_MS)
+}
 
 /// The counter after a lift. Each cluster has marks of its own, so that two clusters don't grant equal tokens.
 pub(crate) fn lifted(counter: Fence, cluster: ClusterId, now: WallTime) -> Fence {
@@ -40,6 +49,7 @@ pub(crate) fn lifted(counter: Fence, cluster: ClusterId, now: WallTime) -> Fence
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Residue;
 
     const HOUR_MS: u64 = 3_600_000;
     const YEAR_MS: u64 = 365 * 24 * HOUR_MS;
@@ -78,10 +88,22 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_whose_clock_is_a_little_behind_takes_no_further_step() {
+    fn a_leader_whose_clock_is_a_day_behind_takes_no_further_step() {
         let now_ms = FOUNDED_MS + YEAR_MS;
         let counter = lifted(FIRST, ClusterId(7), WallTime(now_ms));
-        assert_eq!(lifted(counter, ClusterId(7), WallTime(now_ms - 1_500)), counter);
+        assert_eq!(lifted(counter, ClusterId(7), WallTime(now_ms - 24 * HOUR_MS)), counter);
+    }
+
+    #[test]
+    fn only_a_restored_counter_has_a_lead_and_only_for_a_day() {
+        let check = |no_grant_before, time| {
+            let residue =
+                Residue { no_grant_before: LeaseTime(no_grant_before), time: LeaseTime(time), ..Residue::default() };
+            has_lead(&Table::from_residue(&residue))
+        };
+        assert!(!check(0, 0));
+        assert!(check(1, 24 * HOUR_MS));
+        assert!(!check(1, 26 * HOUR_MS));
     }
 
     #[test]

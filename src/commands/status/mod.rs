@@ -46,7 +46,7 @@ pub(crate) struct StatusArgs {
     #[arg(long)]
     ready: bool,
     /// Wait up to this long until every member is healthy and ready, and fail otherwise. Run this between the restarts of
-    /// two nodes. With --ready, wait only for that node.
+    /// two nodes. With --ready, wait only for that node. The last try may add --timeout.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     wait: Option<Duration>,
     #[command(flatten)]

@@ -1,7 +1,7 @@
 //! `status --wait`: the gate between two steps of a runbook.
 //!
 //! Right after a restart, the leader still remembers the old process as healthy. So a member counts as back only if it has
-//! answered the leader since the wait began. Each node that can be reached from here must also say so itself.
+//! answered since the wait began. Each node that can be reached from here must also say so itself.
 
 use std::time::Duration;
 
@@ -38,7 +38,9 @@ pub(super) async fn until_whole(client: &Client, timeout: Duration, wait: Durati
                 }
                 whole_since = whole_since.or(Some(asked_at)).filter(|_| obstacle.is_none());
             }
-            Err(CallError::Unreachable { .. } | CallError::NoQuorum { .. }) if began.elapsed() < wait => {
+            Err(CallError::Unreachable { .. } | CallError::NoQuorum { .. } | CallError::NotUnderstood { .. })
+                if began.elapsed() < wait =>
+            {
                 whole_since = None
             }
             Err(error) => return Err(error),

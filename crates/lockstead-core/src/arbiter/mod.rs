@@ -67,6 +67,7 @@ mod view;
 
 use std::collections::BTreeMap;
 
+use crate::fence_lift::has_lead;
 use crate::identity::ClusterId;
 use crate::insight::{Chains, Counted, QueuesAsk, Survey, Wait, is_standby};
 use crate::jobs::JOBS_MAX_DEFAULT;
@@ -253,7 +254,7 @@ impl Arbiter {
 
     /// Makes the first grant of the term skip the fencing tokens that `table` may have forgotten: see `fence_lift.rs`.
     pub fn lift_fences(&mut self, table: &Table, cluster: ClusterId) {
-        self.lift_from = Some((table.last_fence(), cluster));
+        self.lift_from = (!has_lead(table)).then_some((table.last_fence(), cluster));
     }
 
     /// Its term.

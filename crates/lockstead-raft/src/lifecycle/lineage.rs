@@ -12,7 +12,7 @@
 //!   the backup, the last write on the survivor or a hold on the survivor, or far behind the highest known token.
 //! - The operator can give a floor for the tokens, which is trusted. That is the only way to go on after such a refusal.
 
-use lockstead_core::{ClusterId, Fence, FencesUsedUp, HoldOff, LIFT_MAX, Residue, WallTime};
+use lockstead_core::{ClusterId, Fence, FencesUsedUp, HoldOff, LIFT_MAX, LeaseTime, Residue, WallTime};
 
 /// Lifts don't explain tokens that are further ahead of the clock than this. The clock is taken for wrong then.
 const LEAD_MAX: u64 = 30 * LIFT_MAX;
@@ -71,7 +71,13 @@ impl NewLineage {
             _ => clock_us.saturating_add(LIFT_MAX),
         };
         let fence_floor = self.fence_floor.map_or(Fence(by_clock), |floor| floor.max(Fence(by_clock)));
-        Ok(before.reborn(fence_floor, self.hold_off)?)
+        let mut residue = before.reborn(fence_floor, self.hold_off)?;
+        if known > 0 && residue.no_grant_before <= residue.time {
+            // The end of the hold-off tells later leaders since when the tokens have had their lead. 0 would mean never.
+            residue.time = residue.time.max(LeaseTime(1));
+            residue.no_grant_before = residue.time;
+        }
+        Ok(residue)
     }
 
     /// Refuses a clock that is behind `known`, a moment in the past. With a fence floor, any clock is accepted.
@@ -95,8 +101,6 @@ impl Begun {
 
 #[cfg(test)]
 mod tests {
-    use lockstead_core::LeaseTime;
-
     use super::*;
 
     const DEAD: NewLineage = NewLineage { hold_off: HoldOff::HoldersAreDead, fence_floor: None };
@@ -140,6 +144,14 @@ mod tests {
         assert_eq!(lead_after(2 * LIFT_MAX, None), Ok(3 * LIFT_MAX + 1_000_000));
         assert_eq!(lead_after(LEAD_MAX + 1, None), Err(LineageError::ClockBehind(LEAD_MAX / 1_000 + 1)));
         assert_eq!(lead_after(LEAD_MAX + 1, Some(Fence(1))), Ok(LEAD_MAX + 1));
+    }
+
+    #[test]
+    fn a_restore_without_a_hold_off_still_notes_when_its_lead_began() {
+        let begun = |before| DEAD.residue(&before, WallTime(0), WallTime(1)).unwrap().no_grant_before.0;
+        assert_eq!(begun(before()), 500);
+        assert_eq!(begun(Residue { time: LeaseTime(0), ..before() }), 1);
+        assert_eq!(begun(Residue::default()), 0);
     }
 
     #[test]
