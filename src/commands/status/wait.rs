@@ -41,7 +41,7 @@ pub(super) async fn until_whole(client: &Client, timeout: Duration, wait: Durati
             Err(CallError::Unreachable { .. } | CallError::NoQuorum { .. } | CallError::NotUnderstood { .. })
                 if began.elapsed() < wait =>
             {
-                whole_since = None
+                whole_since = None;
             }
             Err(error) => return Err(error),
         }
