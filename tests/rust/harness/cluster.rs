@@ -9,7 +9,6 @@ use lockstead_chaos::cluster::disks::Disks;
 use lockstead_chaos::cluster::proxy::Proxy;
 use lockstead_chaos::cluster::{self, Layout, Links, ProxiedLinks};
 use lockstead_chaos::tls::Certs;
-use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -151,19 +150,11 @@ impl Cluster {
         id
     }
 
-    /// Restarts whoever leads until `id` does: a node that is told to stop hands over to a voter that has all it has.
-    pub(crate) fn make_leader(&mut self, id: u64) {
-        for _ in 0..20 {
-            let leader = self.leader();
-            if leader == id {
-                return;
-            }
-            self.node(leader).signal(Signal::TERM);
-            self.node(leader).wait_for_exit(secs(20));
-            self.node(leader).start();
-            self.wait_until_ready();
-        }
-        panic!("node {id} never leads");
+    pub(crate) fn make_leader(&self, id: u64) {
+        eventually(&format!("node {id} leads"), secs(60), || {
+            self.api(id).transfer(Some(id)).ok()?;
+            (self.leader() == id).then_some(())
+        });
     }
 
     pub(crate) fn node(&mut self, id: u64) -> &mut Node {
