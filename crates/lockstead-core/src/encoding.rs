@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 /// What one value may take in memory, in bytes. The largest frame has half of it: bincode counts an integer by its size
 /// in memory, not by its (smaller) encoding.
-const VALUE_BYTES_MAX: usize = 72 << 20;
+const VALUE_BYTES_MAX: usize = 80 << 20;
 
 /// Writes a value behind what is there already.
 ///

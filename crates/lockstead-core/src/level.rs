@@ -9,7 +9,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The version that a node announces to its peers. Older nodes accept any string there, but no new field.
-pub const ANNOUNCED_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+level.4");
+pub const ANNOUNCED_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+level.5");
 
 /// A set of formats. Another node may name a level that this build does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,8 +24,10 @@ impl Level {
     pub const THREE: Self = Self(3);
     /// The formats of version 0.4.0.
     pub const FOUR: Self = Self(4);
+    /// The formats of version 0.5.0.
+    pub const FIVE: Self = Self(5);
     /// The highest level that this build reads and writes.
-    pub const NEWEST: Self = Self::FOUR;
+    pub const NEWEST: Self = Self::FIVE;
 
     /// The highest level of a node that announces this version. Without a suffix it is 1.
     #[must_use]

@@ -15,9 +15,9 @@ use crate::name::{BreakReason, KeyName, LockKey, Metadata, listed};
 use crate::record::Hold;
 use crate::units::{Fence, WallTime};
 
-/// The most locks that are paused at one time.
+/// The most locks that are paused at one time, without the [reserve](crate::Limits::reserve).
 pub const PAUSES_MAX: u64 = 1_000;
-/// The most locks with a sequence number, unless the limit on job records is lower.
+/// The most locks with a sequence number, unless the limit on job records is lower. It has a reserve too.
 pub const SEQUENCES_MAX: u64 = 5_000;
 /// The most locks of one acquire with a sequence number. The notes of all must fit into one step of a round.
 pub const SEQUENCE_NAMES_MAX: usize = 8;
@@ -74,6 +74,13 @@ pub struct Sequenced {
     pub labels: Metadata,
 }
 
+/// The notes of one kind that one API key has made, or all callers without a key.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Account {
+    Pauses(Option<KeyName>),
+    Sequences(Option<KeyName>),
+}
+
 /// An operator's change of a lock's notes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NoteChange {
@@ -92,9 +99,10 @@ impl LockNotes {
         self.pause.is_none() && self.sequence.is_none()
     }
 
-    /// The API key against whose limit the sequence number counts.
-    pub(crate) fn key(&self) -> Option<&KeyName> {
-        self.sequence.as_ref()?.key.as_ref()
+    /// The accounts that these notes count in.
+    pub(crate) fn accounts(&self) -> impl Iterator<Item = Account> {
+        let of_pause = self.pause.iter().map(|it| Account::Pauses(it.pause.by.clone()));
+        of_pause.chain(self.sequence.iter().map(|it| Account::Sequences(it.key.clone())))
     }
 
     fn pause_end(&self) -> Option<WallTime> {
@@ -143,8 +151,8 @@ pub struct Notes {
     pauses: u64,
     /// Derived.
     sequences: u64,
-    /// Derived: how many sequence numbers count against each API key.
-    of_keys: BTreeMap<KeyName, u64>,
+    /// Derived: how many notes each account has.
+    accounts: BTreeMap<Account, u64>,
 }
 
 impl Notes {
@@ -176,8 +184,8 @@ impl Notes {
         self.pause_ends.iter().map(|(end, lock)| (*end, lock))
     }
 
-    pub(crate) fn sequences_of(&self, key: &KeyName) -> u64 {
-        self.of_keys.get(key).copied().unwrap_or(0)
+    pub(crate) fn count_in(&self, account: &Account) -> u64 {
+        self.accounts.get(account).copied().unwrap_or(0)
     }
 
     /// All records, for a snapshot or a backup.
@@ -193,10 +201,10 @@ impl Notes {
             if let Some(end) = before.pause_end() {
                 self.pause_ends.remove(&(end, lock.clone()));
             }
-            if let Some(key) = before.key() {
-                match self.sequences_of(key) {
-                    0 | 1 => self.of_keys.remove(key),
-                    count => self.of_keys.insert(key.clone(), count - 1),
+            for account in before.accounts() {
+                match self.count_in(&account) {
+                    0 | 1 => self.accounts.remove(&account),
+                    count => self.accounts.insert(account, count - 1),
                 };
             }
         }
@@ -204,8 +212,8 @@ impl Notes {
             self.pauses += u64::from(notes.pause.is_some());
             self.sequences += u64::from(notes.sequence.is_some());
             self.pause_ends.extend(notes.pause_end().map(|end| (end, lock.clone())));
-            if let Some(key) = notes.key() {
-                *self.of_keys.entry(key.clone()).or_default() += 1;
+            for account in notes.accounts() {
+                *self.accounts.entry(account).or_default() += 1;
             }
             self.by_lock.insert(lock, Arc::new(notes));
         }

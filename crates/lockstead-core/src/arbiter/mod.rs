@@ -60,6 +60,7 @@ mod pending;
 mod queue;
 mod refuse;
 mod renew;
+mod reserve;
 mod restate;
 mod serve;
 mod swap;
@@ -381,13 +382,14 @@ impl Arbiter {
     /// A copy of the waiters, with the holds of their locks in `table`.
     #[must_use]
     pub fn survey(&self, table: &Table, now: LocalTime, wall: WallTime) -> Survey {
-        let copy = |Waiter { position, by, acquire, requests, .. }: &Waiter| Wait {
+        let copy = |Waiter { position, by, acquire, requests, is_parked, .. }: &Waiter| Wait {
             acquire: acquire.clone(),
             key: table.keys().judge(by, Verb::Read, Target::Lock(acquire.lock.name()), wall).ok().flatten(),
             waiting_ms: position.waiting_ms(now),
             uncounted_ms: requests.first().map_or(0, |first| now.ms_since(first.arrived)),
             requests: requests.len() as u64,
             is_standby: is_standby(&acquire.metadata),
+            is_parked: *is_parked,
         };
         Survey::new(self.queues.all().map(copy).collect(), table, wall)
     }

@@ -16,7 +16,7 @@ use hashbrown::hash_map::Entry;
 use crate::jobs::Job;
 use crate::keys::Keys;
 use crate::name::{KeyName, LockKey};
-use crate::notes::LockNotes;
+use crate::notes::{Account, LockNotes};
 use crate::record::Hold;
 use crate::shown::Unshown;
 use crate::table::{Holders, Table};
@@ -39,8 +39,8 @@ pub(super) struct Overlay {
     pub(super) jobs_of_keys: HashMap<KeyName, u64>,
     /// The notes that were written. Empty ones were deleted.
     pub(super) notes: HashMap<LockKey, LockNotes>,
-    /// How many sequence numbers count against the limit of an API key.
-    pub(super) sequences_of_keys: HashMap<KeyName, u64>,
+    /// How many notes an account has.
+    pub(super) accounts: HashMap<Account, u64>,
 }
 
 /// The numbers that describe a whole table.
@@ -50,6 +50,7 @@ pub(super) struct Counts {
     pub(super) live_bytes: u64,
     pub(super) last_fence: Fence,
     pub(super) jobs: u64,
+    pub(super) jobs_with_key: u64,
     pub(super) job_bytes: u64,
     pub(super) pauses: u64,
     pub(super) sequences: u64,
@@ -99,6 +100,7 @@ impl Counts {
             live_bytes: table.live_bytes(),
             last_fence: table.last_fence(),
             jobs: table.jobs().count(),
+            jobs_with_key: table.jobs().count_with_key(),
             job_bytes: table.jobs().reserved_bytes(),
             pauses: table.notes().pauses(),
             sequences: table.notes().sequences(),
@@ -108,8 +110,7 @@ impl Counts {
 
 impl Overlay {
     fn append(&mut self, later: Self) {
-        let Self { locks, counts, keys, places_of_keys, jobs, job_keys, jobs_of_keys, notes, sequences_of_keys } =
-            later;
+        let Self { locks, counts, keys, places_of_keys, jobs, job_keys, jobs_of_keys, notes, accounts } = later;
         self.locks.reserve(locks.len());
         for (lock, changes) in locks {
             match self.locks.entry(lock) {
@@ -124,7 +125,7 @@ impl Overlay {
         self.job_keys.extend(job_keys);
         self.jobs_of_keys.extend(jobs_of_keys);
         self.notes.extend(notes);
-        self.sequences_of_keys.extend(sequences_of_keys);
+        self.accounts.extend(accounts);
     }
 }
 

@@ -67,12 +67,16 @@ pub(super) struct Waiter {
     /// Set while the position is kept between two requests of one long wait. The waiter then blocks later waiters as
     /// usual, but is not granted. It is removed at this time, unless the next request has joined it.
     pub(super) kept_until: Option<LocalTime>,
+    /// Set while it needs several locks, and one of them is paused. It then blocks nobody.
+    pub(super) is_parked: bool,
 }
 
 /// The waiters of one lock.
 #[derive(Debug, Default)]
 struct Queue {
-    waiters: BTreeMap<QueuePosition, Share>,
+    waiters: BTreeSet<QueuePosition>,
+    /// Those of them that are not parked. So serving a queue costs nothing for parked waiters.
+    shares: BTreeMap<QueuePosition, Share>,
     request_ids: HashMap<RequestId, QueuePosition>,
     owners: BTreeSet<(OwnerName, QueuePosition)>,
 }
@@ -185,14 +189,17 @@ impl Waiter {
 }
 
 impl Queue {
-    fn insert(&mut self, Waiter { position, acquire, .. }: &Waiter) {
+    fn insert(&mut self, Waiter { position, acquire, is_parked, .. }: &Waiter) {
         if let Some(request_id) = &acquire.request_id {
             self.request_ids.insert(request_id.clone(), *position);
         }
         if let Some(owner) = &acquire.owner {
             self.owners.insert((owner.clone(), *position));
         }
-        self.waiters.insert(*position, acquire.terms().share);
+        self.waiters.insert(*position);
+        if !is_parked {
+            self.shares.insert(*position, acquire.terms().share);
+        }
     }
 
     fn remove(&mut self, Waiter { position, acquire, .. }: &Waiter) {
@@ -203,6 +210,7 @@ impl Queue {
             self.owners.remove(&(owner.clone(), *position));
         }
         self.waiters.remove(position);
+        self.shares.remove(position);
     }
 }
 
@@ -293,7 +301,8 @@ impl Queues {
         self.locks.contains_key(lock)
     }
 
-    /// The positions in a lock's queue after `after`, in order, each with the share that its waiter asks for.
+    /// The positions in a lock's queue after `after`, in order, each with the share that its waiter asks for. Parked
+    /// waiters are left out.
     pub(super) fn shares(
         &self,
         lock: &LockKey,
@@ -301,20 +310,20 @@ impl Queues {
     ) -> impl Iterator<Item = (QueuePosition, Share)> {
         let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let queue = self.locks.get(lock).into_iter();
-        queue.flat_map(move |queue| queue.waiters.range(range)).map(|(position, share)| (*position, *share))
+        queue.flat_map(move |queue| queue.shares.range(range)).map(|(position, share)| (*position, *share))
     }
 
     pub(super) fn last_position(&self, lock: &LockKey) -> Option<QueuePosition> {
-        self.locks.get(lock)?.waiters.last_key_value().map(|(position, _)| *position)
+        self.locks.get(lock)?.waiters.last().copied()
     }
 
-    /// How many waiters a lock has.
+    /// How many waiters a lock has. Parked ones don't count: `--skip-ok` takes a waiter for somebody who will do the work.
     pub(super) fn len(&self, lock: &LockKey) -> u64 {
-        self.locks.get(lock).map_or(0, |queue| queue.waiters.len() as u64)
+        self.locks.get(lock).map_or(0, |queue| queue.shares.len() as u64)
     }
 
     pub(super) fn in_order(&self, lock: &LockKey) -> impl Iterator<Item = &Waiter> {
-        self.shares(lock, None).filter_map(|(position, _)| self.at(position))
+        self.locks.get(lock).into_iter().flat_map(|queue| &queue.waiters).filter_map(|position| self.at(*position))
     }
 
     /// The requests whose wait is over or that have timed out at `now`, the earliest first.

@@ -86,15 +86,7 @@ impl RoundBuilder<'_> {
         let of_several = terms.locks().find(|lock| {
             terms.has_several() && self.view.pause(lock).is_none() && self.is_blocked_on(lock, acquire, position, key)
         });
-        let held = self.held_by(by, acquire, of_several.unwrap_or(&acquire.lock));
-        match self.pause_ahead(terms, position) {
-            Some((lock, pause)) if self.view.keys().readable_by(by, self.now.wall)(lock) => {
-                Outcome::Paused(lock.clone(), Box::new(pause.clone()))
-            }
-            // `--skip-ok` would take a queue for somebody who is about to do the work.
-            Some(_) => Outcome::Held(HeldBy { queue_len: 0, ..held }),
-            None => Outcome::Held(held),
-        }
+        Outcome::Held(self.held_by(by, acquire, of_several.unwrap_or(&acquire.lock)))
     }
 
     fn held_by(&self, by: &Caller, acquire: &Acquire, lock: &LockKey) -> HeldBy {

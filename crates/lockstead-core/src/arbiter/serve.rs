@@ -15,7 +15,8 @@
 //! A request for a pool waits in the queue of each of its locks too, but is granted as soon as it fits on one of them.
 //! It gets the first such lock of its list, and leaves the other queues.
 //!
-//! Nothing fits on a paused lock.
+//! Nothing fits on a paused lock. A pause can last for days, so a waiter that needs such a lock together with others is
+//! *parked*: it keeps its position, but the rule doesn't count it until the pause is over.
 //!
 //! A request that fits still waits in three cases:
 //! - Its owner has a hold or an earlier waiter for the lock, on other terms. (On the same terms they share one hold.)
@@ -101,7 +102,7 @@ impl RoundBuilder<'_> {
         let Some(owner) = &acquire.owner else { return false };
         let mut earlier = self.arbiter.queues.of_owner(lock, owner).take_while(|waiter| waiter.position < position);
         self.hold_of_owner(lock, owner, key).is_some()
-            || earlier.any(|waiter| waiter.acquire.terms() != acquire.terms())
+            || earlier.any(|waiter| !waiter.is_parked && waiter.acquire.terms() != acquire.terms())
     }
 
     pub(super) fn hold_of_owner(&self, lock: &LockKey, owner: &OwnerName, key: Option<&KeyName>) -> Option<&Hold> {

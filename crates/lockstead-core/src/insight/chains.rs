@@ -199,7 +199,7 @@ impl<'a> Graph<'a> {
         counts: impl Fn(usize) -> bool,
     ) -> Option<usize> {
         let earlier = queue.waits.iter().copied().take(SHOWN_MAX).take_while(|earlier| *earlier < at);
-        earlier.filter(|earlier| counts(*earlier)).find(|earlier| {
+        earlier.filter(|earlier| counts(*earlier) && !self.survey.waits[*earlier].is_parked).find(|earlier| {
             load = load.with(self.survey.waits[*earlier].acquire.terms().share);
             !load.fits()
         })

@@ -36,6 +36,8 @@ pub(crate) struct Wait {
     pub(crate) uncounted_ms: u64,
     pub(crate) requests: u64,
     pub(crate) is_standby: bool,
+    /// It waits for a paused lock, and blocks nobody on its other locks.
+    pub(crate) is_parked: bool,
 }
 
 /// A lock that is waited for.

@@ -20,7 +20,7 @@ pub(crate) fn key_bytes(key: &KeyName) -> u64 {
 pub struct Jobs {
     /// Shared, so that a snapshot copies them quickly.
     by_lock: BTreeMap<LockKey, Arc<Job>>,
-    /// The API key that made a record, if that key has a limit.
+    /// The API key that made a record. Below level 5, only keys with a limit are noted.
     keys: BTreeMap<LockKey, KeyName>,
     /// Derived: how many records each of these keys has made.
     of_keys: BTreeMap<KeyName, u64>,
@@ -44,6 +44,10 @@ impl Jobs {
     #[must_use]
     pub fn count(&self) -> u64 {
         self.by_lock.len() as u64
+    }
+
+    pub(crate) fn count_with_key(&self) -> u64 {
+        self.keys.len() as u64
     }
 
     pub(crate) fn reserved_bytes(&self) -> u64 {

@@ -112,6 +112,12 @@ impl Holders {
         self.walk(|indexed| indexed.by_fence.values().map(|(position, _)| &indexed.holds[*position]))
     }
 
+    /// The holds with this fence or a higher one, the oldest first.
+    pub fn starting_at(&self, fence: Fence) -> impl Iterator<Item = &Hold> {
+        self.walk(move |indexed| indexed.by_fence.range(fence..).map(|(_, (position, _))| &indexed.holds[*position]))
+            .filter(move |hold| hold.fence >= fence)
+    }
+
     /// All holds, in no order.
     pub(crate) fn as_slice(&self) -> &[Hold] {
         match &self.0 {

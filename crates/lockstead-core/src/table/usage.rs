@@ -5,7 +5,7 @@ use crate::arbiter::Limits;
 use crate::jobs::JOBS_BYTES_MAX;
 use crate::keys::KEYS_MAX;
 use crate::name::KeyName;
-use crate::notes::{PAUSES_MAX, SEQUENCES_MAX};
+use crate::notes::{Account, PAUSES_MAX, SEQUENCES_MAX};
 
 impl Table {
     /// The name, the use and the bound of each limit of the whole cluster.
@@ -25,6 +25,7 @@ impl Table {
     /// The use of an API key's `locks_max`, which bounds its locks, its job records and its sequence numbers alike.
     #[must_use]
     pub fn usage_of(&self, key: &KeyName) -> u64 {
-        self.held_with(key).max(self.jobs().made_with(key)).max(self.notes().sequences_of(key))
+        let sequences = self.notes().count_in(&Account::Sequences(Some(key.clone())));
+        self.held_with(key).max(self.jobs().made_with(key)).max(sequences)
     }
 }

@@ -109,7 +109,7 @@ impl Judge {
             fail(Rule::OneSuccess, Some(lock), text);
         }
         self.jobs.set(index, lock, Some(after));
-        if *self.jobs.count.last() > self.plan.jobs_max {
+        if *self.jobs.count.last() > self.plan.jobs_max + lockstead_core::Limits::reserve(self.plan.jobs_max) {
             fail(Rule::Limits, Some(lock), format!("entry {index} makes a job too many"));
         }
     }

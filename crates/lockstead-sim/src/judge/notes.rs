@@ -144,8 +144,7 @@ impl Judge {
         match (op, outcome) {
             (Op::Acquire(_), Outcome::Paused(lock, _)) => {
                 count(Rare::LockPaused);
-                let is_needed = |asked| asked == lock || self.were_asked_together(asked, lock);
-                op.locks().any(is_needed) && self.notes.was_paused(lock, since)
+                op.locks().any(|asked| asked == lock) && self.notes.was_paused(lock, since)
             }
             (_, Outcome::Superseded(lock, last)) => {
                 count(Rare::Superseded);

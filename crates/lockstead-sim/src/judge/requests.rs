@@ -231,12 +231,14 @@ impl Judge {
         }
     }
 
-    /// Checks that a later request has left room for a waiter that was granted just now, if it went first. Only a run
-    /// for a later period need not.
+    /// Checks that a later request has left room for a waiter that was granted just now, if it went first. A run
+    /// for a later period need not, and nobody need while one of the waiter's several locks is paused.
     fn check_order(&self, waiter: Serial, later: Serial) {
         count(Rare::OrderJudged);
         let Request { locks, pool, share, period, .. } = &self.requests[waiter];
-        if period.is_some() && self.requests[later].period > *period {
+        let since = self.log.index_before(self.requests[later].facts.made_at);
+        let was_parked = pool.is_empty() && locks.len() > 1 && locks.iter().any(|it| self.notes.was_paused(it, since));
+        if was_parked || period.is_some() && self.requests[later].period > *period {
             return;
         }
         let grants = self.requests[later].facts.grants.iter().filter(|granted| granted.term == self.term());

@@ -87,11 +87,6 @@ impl Judge {
         }
     }
 
-    /// Whether a recent try has needed both locks at once.
-    pub(super) fn were_asked_together(&self, one: &LockKey, other: &LockKey) -> bool {
-        self.tries.recent.values().any(|it| !it.acquire.terms().is_pool && it.is_for(one) && it.is_for(other))
-    }
-
     /// Whether a pause or these holders, with the tries that may have waited before it at some moment from `since_ms` on, keep a try
     /// from a lock.
     pub(super) fn is_blocked(&self, number: TryNumber, lock: &LockKey, holders: &[Fence], since_ms: u64) -> bool {

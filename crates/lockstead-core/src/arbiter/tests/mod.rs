@@ -26,6 +26,7 @@ mod script_notes;
 mod script_order;
 mod script_pools;
 mod script_renew;
+mod script_reserve;
 mod script_restate;
 mod script_swap;
 mod script_take_back;

@@ -247,10 +247,13 @@ impl Model {
     }
 
     fn earlier(&self, position: (i64, u64)) -> impl Iterator<Item = &Acquire> {
-        self.queue.iter().filter(move |other| other.position < position).map(|other| &other.asked)
+        self.queue
+            .iter()
+            .filter(move |other| other.position < position && self.counts(&other.asked))
+            .map(|other| &other.asked)
     }
 
-    pub(super) fn fits_on(&self, Queued { position, asked, .. }: &Queued, lock: &LockKey) -> bool {
+    fn fits_on(&self, Queued { position, asked, .. }: &Queued, lock: &LockKey) -> bool {
         let all = self.holds.iter().map(|hold| &hold.asked).chain(self.earlier(*position)).chain([asked]);
         !self.pauses.contains_key(lock)
             && respects_all_limits(
@@ -296,7 +299,8 @@ impl Model {
     /// Of the runs that wait in a row from `first` on, the first with the latest period. `first` itself if it is no run.
     fn latest_run_from(&self, first: usize) -> usize {
         let asked = |at: &usize| &self.queue[*at].asked;
-        let of_lock = (first..self.queue.len()).filter(|at| takes(asked(at), &asked(&first).lock));
+        let of_lock =
+            (first..self.queue.len()).filter(|at| takes(asked(at), &asked(&first).lock) && self.counts(asked(at)));
         let runs = of_lock.take_while(|at| asked(at).due.is_some());
         runs.min_by_key(|at| std::cmp::Reverse(asked(at).period())).unwrap_or(first)
     }
@@ -459,10 +463,9 @@ impl Model {
     fn end_waits(&mut self) {
         while let Some((number, _)) = self.waiting().filter(|(_, ends)| *ends <= self.now).min() {
             let has_it = |waiter: &&Queued| waiter.requests.iter().any(|(waiting, _)| *waiting == number);
-            let waiter @ Queued { asked, .. } = self.queue.iter().find(has_it).unwrap();
+            let Queued { asked, .. } = self.queue.iter().find(has_it).unwrap();
             let running_period = asked.period().and(self.running_period(&asked.lock));
-            let refusal =
-                self.sequence_refusal(asked).or_else(|| self.pause_refusal(asked)).or_else(|| self.pause_ahead(waiter));
+            let refusal = self.sequence_refusal(asked).or_else(|| self.pause_refusal(asked));
             self.leave(number);
             self.said.insert(number, refusal.unwrap_or(Said::Held { running_period }));
             self.serve();

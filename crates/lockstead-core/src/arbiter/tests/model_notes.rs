@@ -1,6 +1,6 @@
 //! The model's rules for pauses and sequence numbers. It remembers every number since the last reset.
 
-use super::model_locks::{Model, Queued, Said, takes};
+use super::model_locks::{Model, Said};
 use super::*;
 
 /// Whether a lock is paused, and its highest number with the fence of that grant.
@@ -46,11 +46,8 @@ impl Model {
         paused.first().filter(|_| !has_choice).map(|lock| Said::Paused((*lock).clone()))
     }
 
-    pub(super) fn pause_ahead(&self, waiter: &Queued) -> Option<Said> {
-        let is_paused = |lock: &&LockKey| self.pauses.contains_key(*lock);
-        let lock = waiter.asked.terms().locks().find(|lock| !is_paused(lock) && !self.fits_on(waiter, lock))?;
-        let first = self.queue.iter().filter(|other| takes(&other.asked, lock)).min_by_key(|other| other.position)?;
-        let is_stuck = !first.asked.terms().is_pool && !self.holds.iter().any(|hold| takes(&hold.asked, lock));
-        first.asked.terms().locks().find(is_paused).filter(|_| is_stuck).map(|lock| Said::Paused(lock.clone()))
+    /// Whether the queue rule counts a waiter.
+    pub(super) fn counts(&self, asked: &Acquire) -> bool {
+        asked.terms().is_pool || asked.terms().locks().all(|lock| !self.pauses.contains_key(lock))
     }
 }

@@ -217,20 +217,37 @@ fn a_pool_passes_a_paused_lock_over_and_a_set_waits_for_it() {
 }
 
 #[test]
-fn a_request_behind_a_set_that_waits_for_a_paused_lock_is_told_of_that_pause() {
+fn a_set_that_waits_for_a_paused_lock_blocks_nobody_and_has_its_place_again_afterwards() {
     check_in_order(
         "level 4
-         1 key ci new 1 acquire:L
-         2 note K pause
-         3 acquire - K+L wait=900
-         4 acquire - L
-         5 acquire - L by=1
+         1 acquire - K
+         2 acquire A K+L wait=900
+         3 acquire A L wait=900
+         4 acquire - L wait=900
          go
-         > log key ci 1, note K paused
-         > 1 KeyChanged *
-         > 2 got [] waiting [] paused *
-         > 4 K is paused
-         > 5 held by [] queue=0",
+         > log K#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         5 note K pause
+         6 acquire - K+M wait=900
+         7 acquire - M
+         8 acquire - M
+         go
+         > log note K paused, L#2 until 1000, M#3 until 1000
+         > 5 got [#1 - left=1000] waiting [0] paused *
+         > 3 granted #2 ttl=1000 left=1000 fresh *
+         > 7 granted #3 ttl=1000 left=1000 fresh *
+         > 8 held by [#3 - left=1000] queue=0
+         9 note K resume
+         go
+         > log note K
+         > 9 got [#1 - left=1000] waiting [0 0] *
+         10 release L #2
+         11 release K #1
+         go
+         > log L#2 Released, K#1 Released, K+L#4 until 1000
+         > 10 Released *
+         > 11 Released *
+         > 2 granted #4 ttl=1000 left=1000 fresh *",
     );
 }
 
