@@ -109,6 +109,24 @@ fn a_list_has_the_holders_with_all_labels_that_are_asked_for() {
 }
 
 #[test]
+fn a_search_by_label_is_exact_on_a_lock_with_more_labels_than_one_turn_reads() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    take(&api, "a", secs(600));
+    for number in 0..300 {
+        let metadata = json!({"all": "1", "own": (number % 299).to_string(), "filler": "x".repeat(4_000)});
+        api.acquire(&json!({"name": "b", "mode": "shared", "ttl_ms": 600_000, "metadata": metadata}))
+            .unwrap()
+            .must_be_ok();
+    }
+    // Each of the eight labels counts as one reading of a holder's labels.
+    let page = |rest: &str| api.list(&("label=all=1&".repeat(7) + rest)).unwrap().must_be_ok().body.clone();
+    assert_eq!(page("label=own=0")["next"], "a");
+    assert_eq!(column(&page("label=own=0&after=a")["locks"][0]["holders"], "fence").len(), 2);
+    assert_eq!(page("label=own=none&after=a")["locks"], json!([]));
+}
+
+#[test]
 fn a_team_sees_its_own_part_of_every_list_and_prometheus_only_the_metrics() {
     let (cluster, certs, _home) = start(1);
     let (door, api) = (Door { certs, address: cluster.nodes().next().unwrap().api_address }, cluster.api(1));

@@ -62,8 +62,11 @@ fn a_run_is_told_of_a_pause_and_one_that_has_the_lock_can_unlock() {
     api.post("/v1/admin/locks/pause", &json!({"name": "tf/prod", "reason": "sale"})).unwrap().must_be_ok();
     let refused = call(api, "LOCK", "", Some("b"));
     assert!(refused.status == 423 && refused.string("Info").ends_with("\"sale\""), "{refused:?}");
+    assert_eq!(refused.string("ID"), "lockstead-paused \"sale\"");
     call(api, "UNLOCK", "", Some("a")).must_be_ok();
     api.get("tf/prod").unwrap().must_be(404, "not_held");
+    let statuses = [None, Some("lockstead-paused"), Some("a")].map(|id| call(api, "UNLOCK", "", id).status);
+    assert_eq!(statuses, [409, 409, 200]);
 }
 
 #[test]

@@ -71,7 +71,7 @@ impl Scheduled {
         if let Some(known) = known.filter(|known| *known != run.due.schedule.expression) {
             let is_same = || {
                 Timetable::new(known.as_str(), run.due.schedule.zone.as_str())
-                    .is_ok_and(|known| known.has_the_times_of(&timetable, run.due.at))
+                    .is_ok_and(|known| known.has_the_times_of(&timetable))
             };
             if shared.searches.run(&by, is_same).await? {
                 run.due.schedule.expression = known;

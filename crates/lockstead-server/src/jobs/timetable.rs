@@ -2,6 +2,7 @@
 //!
 //! The zone data is built into the program, so that nodes of one version agree whatever their hosts have installed.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use croner::errors::CronError;
@@ -182,10 +183,14 @@ impl Timetable {
     }
 
     /// Whether the other timetable differs only in its spelling, as `@daily` does from `0 0 * * *`.
-    pub(crate) fn has_the_times_of(&self, other: &Self, now: WallTime) -> bool {
-        // The starts are spread over more than a year, at different times of day, to see a difference in any field.
-        const STRIDE_MS: u64 = (12 * 24 + 5) * 3_600_000 + 7 * 60_000 + 11_000;
-        (0..32).map(|step| WallTime(now.0 + step * STRIDE_MS)).all(|at| self.next_after(at) == other.next_after(at))
+    pub(crate) fn has_the_times_of(&self, other: &Self) -> bool {
+        let [Ok(own), Ok(other)] = [self, other].map(|it| it.parser.parse(&format!("{} *", it.fields))) else {
+            return false;
+        };
+        // These years have every calendar that there is.
+        let years = 2_000..=2_027;
+        times_of_day(&own.pattern) == times_of_day(&other.pattern)
+            && days(&own.pattern, years.clone()).eq(days(&other.pattern, years))
     }
 
     /// A time as the clocks of the zone show it, such as `Sun 2026-11-29 03:00:00 +01:00`.
@@ -310,19 +315,29 @@ enum Search {
 /// Whether the pattern has a time of day, and a day in the years around `year`. Otherwise croner would try every day up
 /// to the year 5000.
 fn can_match(pattern: &CronPattern, year: i16) -> bool {
-    let has_day = |(year, month): (i16, i8)| {
-        let Ok(first) = Date::new(year, month, 1) else { return false };
-        let weekday = Weekday::from_days_from_sunday(first.weekday().to_sunday_zero_offset().unsigned_abs().into());
-        let month = month.unsigned_abs().into();
-        let matches = |day: u8| pattern.day_match(year.into(), month, day.into(), weekday.shift(i32::from(day) - 1));
-        pattern.month_match(month).unwrap_or(false)
-            && (1..=first.days_in_month().unsigned_abs()).any(|day| matches(day).unwrap_or(false))
+    times_of_day(pattern).iter().all(|values| *values != 0)
+        && days(pattern, year - YEARS_SEARCHED..=year + YEARS_SEARCHED).next().is_some()
+}
+
+/// The seconds, the minutes and the hours that match, with a bit for each.
+fn times_of_day(pattern: &CronPattern) -> [u64; 3] {
+    let bits = |count: u32, matches: fn(&CronPattern, u32) -> Result<bool, CronError>| {
+        (0..count).filter(|value| matches(pattern, *value).unwrap_or(false)).map(|value| 1_u64 << value).sum()
     };
-    let years = year - YEARS_SEARCHED..=year + YEARS_SEARCHED;
-    (0..60).any(|second| pattern.second_match(second).unwrap_or(false))
-        && (0..60).any(|minute| pattern.minute_match(minute).unwrap_or(false))
-        && (0..24).any(|hour| pattern.hour_match(hour).unwrap_or(false))
-        && years.flat_map(|year| (1..=12).map(move |month| (year, month))).any(has_day)
+    [bits(60, CronPattern::second_match), bits(60, CronPattern::minute_match), bits(24, CronPattern::hour_match)]
+}
+
+/// The days of these years that match, each with the first day of its month.
+fn days(pattern: &CronPattern, years: RangeInclusive<i16>) -> impl Iterator<Item = (Date, u8)> {
+    let months = years.flat_map(|year| (1..=12).filter_map(move |month| Date::new(year, month, 1).ok()));
+    let month_of = |first: Date| u32::from(first.month().unsigned_abs());
+    months.filter(move |first| pattern.month_match(month_of(*first)).unwrap_or(false)).flat_map(move |first| {
+        let weekday = Weekday::from_days_from_sunday(first.weekday().to_sunday_zero_offset().unsigned_abs().into());
+        (1..=first.days_in_month().unsigned_abs()).filter_map(move |day| {
+            let weekday = weekday.shift(i32::from(day) - 1);
+            pattern.day_match(first.year().into(), month_of(first), day.into(), weekday).ok()?.then_some((first, day))
+        })
+    })
 }
 
 const NICKNAMES: &str = "the nicknames are @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually";

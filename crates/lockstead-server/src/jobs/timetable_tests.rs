@@ -126,3 +126,21 @@ fn around_clock_changes_a_search_finds_what_croner_finds_alone() {
         }
     }
 }
+
+#[test]
+fn only_another_spelling_has_the_same_times() {
+    let is_same = |one: &str, other: &str| {
+        Timetable::new(one, "UTC").unwrap().has_the_times_of(&Timetable::new(other, "UTC").unwrap())
+    };
+    for (one, other) in [("@daily", "0 0 * * *"), ("0 3 * * SUN", "0 3 * * 7"), ("*/30 * * * *", "0,30 0-23 * * *")] {
+        assert!(is_same(one, other), "{one}");
+    }
+    for (at, values) in [0..60, 0..60, 0..24, 1..32, 1..13, 0..7].into_iter().enumerate() {
+        for dropped in values.clone() {
+            let rest: Vec<_> = values.clone().filter(|value| *value != dropped).map(|it| it.to_string()).collect();
+            let mut fields = ["*"; 6].map(str::to_owned);
+            fields[at] = rest.join(",");
+            assert!(!is_same("* * * * * *", &fields.join(" ")), "{fields:?}");
+        }
+    }
+}

@@ -92,6 +92,7 @@ impl Gauges<'_> {
             outlook.expiring,
         )?;
         let Some(is_unfinished) = outlook.is_upgrade_unfinished else { return Ok(()) };
+        self.gauge("locks_paused", "Locks that are paused.", outlook.pauses)?;
         let text = "1 while the members run different versions, or know a higher level than the cluster has.";
         self.gauge("upgrade_unfinished", text, u64::from(is_unfinished))
     }

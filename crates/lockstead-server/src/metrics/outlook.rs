@@ -1,5 +1,5 @@
-//! The things that will break next: limits that are nearly reached, certificates and API keys that expire soon, and an
-//! upgrade that was not finished. The gauges and the warnings of `status` come from the same findings.
+//! The things that will break next: limits that are nearly reached, certificates and API keys that expire soon, an
+//! upgrade that was not finished, and paused locks. The gauges and the warnings of `status` come from the same findings.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -28,7 +28,7 @@ const KEYS_NAMED_MAX: usize = 10;
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(inline)]
 pub(crate) struct Warning {
-    /// `limit`, `certificate`, `key` or `upgrade`. More may come.
+    /// `limit`, `certificate`, `key`, `upgrade` or `pause`. More may come.
     about: &'static str,
     /// The answering node, or null if it concerns the whole cluster.
     node: Option<NodeId>,
@@ -54,6 +54,7 @@ pub(crate) struct Outlook {
     /// How many of each kind expire soon.
     pub(super) expiring: Vec<(&'static str, usize)>,
     pub(super) is_upgrade_unfinished: Option<bool>,
+    pub(super) pauses: u64,
     pub(crate) warnings: Vec<Warning>,
 }
 
@@ -78,6 +79,7 @@ impl Sources {
                 outlook.keys(table, now_ms);
             }
             outlook.upgrade(view, table.level());
+            outlook.pauses(table.notes().pauses());
         });
         outlook
     }
@@ -170,6 +172,14 @@ impl Outlook {
         };
         self.is_upgrade_unfinished = Some(true);
         self.warn("upgrade", None, format!("an upgrade is not finished: {cause}"));
+    }
+
+    fn pauses(&mut self, count: u64) {
+        self.pauses = count;
+        if count > 0 {
+            let locks_are = if count == 1 { "lock is" } else { "locks are" };
+            self.warn("pause", None, format!("{count} {locks_are} paused. See `lockstead list`"));
+        }
     }
 
     fn warn(&mut self, about: &'static str, node: Option<NodeId>, message: String) {

@@ -10,7 +10,7 @@ use lockstead_api::{ErrorCode, HeldLock, LIST_PATH, LISTED_MAX, ListOptions, Lis
 use lockstead_core::events::Watched;
 use lockstead_core::notes::{LockNotes, SEQUENCE_BYTES_MAX};
 use lockstead_core::shown::SHOWN_MAX;
-use lockstead_core::{Caller, Hold, HolderView, Holders, LockKey, MayRead, Record, Table, Unshown};
+use lockstead_core::{Caller, Fence, Hold, HolderView, Holders, LockKey, MayRead, Record, Table, Unshown};
 use serde_json::{Value, json};
 
 use crate::http::access::Need;
@@ -26,7 +26,7 @@ use crate::pager::PAGE_BYTES;
 const SKIPPED_BYTES_MAX: usize = 1 << 20;
 /// The cost of looking at a name or at a holder's labels, whatever their length is.
 const SKIP_OVERHEAD_BYTES: usize = 32;
-/// The most bytes of labels that are searched on one lock. A lock with more is listed as if they matched.
+/// The most bytes of labels that are searched on one lock in one turn of the pager.
 const LABEL_BYTES_MAX: usize = 8 << 20;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>, holder: &Value) {
@@ -63,11 +63,14 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
     let (query, options) = ListQuery::parse_with_options(request.uri().query().unwrap_or_default())?;
     let readable = shared.readable_under(options.consistency, &by, &query.prefix).await?;
     let parts = readable.parts_of(&query.prefix);
-    let make = || {
+    let make = |unfinished: &mut Option<LabelSearch>| {
         let (copied, next) = shared.node.read_now(|table| {
             let may_read = table.keys().readable_by(&by, shared.node.cluster_time());
-            let copy = if options.has.is_some() { copy_noted_page } else { copy_page };
-            copy(table, &parts, (&query, &options), &may_read)
+            if options.has.is_some() {
+                copy_noted_page(table, &parts, (&query, &options), &may_read)
+            } else {
+                copy_page(table, &parts, (&query, &options), &may_read, unfinished)
+            }
         })?;
         let locks = copied.iter().map(|(lock, (shown, unshown), notes)| {
             let mut listed = HeldLock::new(lock.name(), shown, *unshown);
@@ -79,7 +82,13 @@ async fn list<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Call
         page.filtered = is_filtered(&readable, &query.prefix);
         Ok(response::ok(&page))
     };
-    shared.pager.page(&by, make).await
+    let mut unfinished = None;
+    loop {
+        let page = shared.pager.page(&by, || make(&mut unfinished)).await?;
+        if unfinished.is_none() {
+            return Ok(page);
+        }
+    }
 }
 
 /// A lock with the holders that are shown of it, and its notes.
@@ -87,21 +96,30 @@ type Copied = (LockKey, (Vec<HolderView>, Unshown), Option<LockNotes>);
 
 /// The locks of one page, and the last name that was looked at if more follow. The page ends with the lock that fills
 /// [`PAGE_BYTES`], or once it has skipped [`SKIPPED_BYTES_MAX`]. It looks only at `parts`, so that name gives nothing away.
+///
+/// If the first lock has too many labels for one turn, the page is void, and the next call continues `unfinished`.
 fn copy_page(
     table: &Table,
     parts: &[Watched],
     (query, options): (&ListQuery, &ListOptions),
     may_read: MayRead<'_>,
+    unfinished: &mut Option<LabelSearch>,
 ) -> (Vec<Copied>, Option<String>) {
+    let mut begun = unfinished.take();
     let (mut page, mut bytes, mut skipped_bytes, mut last) = (Vec::new(), 0, 0, "");
     let mut search = NameSearch::new(&options.contains);
     for (lock, holders) in parts.iter().flat_map(|part| part.locks(table, &query.after)) {
         if page.len() == query.limit || bytes >= PAGE_BYTES || skipped_bytes >= SKIPPED_BYTES_MAX {
             return (page, Some(last.to_owned()));
         }
-        last = lock.name();
+        let before = std::mem::replace(&mut last, lock.name());
         let is_wanted = search.matches(last) && !holders.by_fence().next().is_some_and(Hold::is_latch);
-        let matching = if is_wanted { with_labels(holders, &options.labels, &mut skipped_bytes) } else { Vec::new() };
+        let mut labels = begun.take().filter(|begun| begun.lock == *lock).unwrap_or_else(|| LabelSearch::of(lock));
+        if is_wanted && !labels.finish(holders, &options.labels, &mut skipped_bytes) {
+            *unfinished = before.is_empty().then_some(labels);
+            return (page, Some(before.to_owned()));
+        }
+        let matching: Vec<_> = labels.found.iter().filter_map(|fence| holders.get(*fence)).collect();
         if matching.is_empty() {
             skipped_bytes += last.len() + SKIP_OVERHEAD_BYTES;
             continue;
@@ -142,14 +160,36 @@ fn copy_noted_page(
     (page, None)
 }
 
-/// The oldest holders that have all these labels. The cost of the search is added to `skipped_bytes`.
-fn with_labels<'a>(holders: &'a Holders, labels: &[(String, String)], skipped_bytes: &mut usize) -> Vec<&'a Hold> {
-    let bytes_max = *skipped_bytes + LABEL_BYTES_MAX;
-    let matches = |hold: &&Hold| {
-        labels.iter().all(|(key, value)| {
-            *skipped_bytes += hold.metadata.len_bytes().unwrap_or(0) + SKIP_OVERHEAD_BYTES;
-            *skipped_bytes > bytes_max || hold.metadata.get(key) == Some(value)
-        })
-    };
-    holders.by_fence().filter(matches).take(SHOWN_MAX).collect()
+/// A search for the oldest holders of one lock that have some labels.
+struct LabelSearch {
+    lock: LockKey,
+    /// The holders with lower fences have been searched.
+    next: Fence,
+    found: Vec<Fence>,
+}
+
+impl LabelSearch {
+    fn of(lock: &LockKey) -> Self {
+        Self { lock: lock.clone(), next: Fence(0), found: Vec::new() }
+    }
+
+    /// Goes on for one turn, and returns whether that was enough. Its cost is added to `skipped_bytes`.
+    fn finish(&mut self, holders: &Holders, labels: &[(String, String)], skipped_bytes: &mut usize) -> bool {
+        let bytes_max = *skipped_bytes + LABEL_BYTES_MAX;
+        for hold in holders.starting_at(self.next) {
+            if self.found.len() == SHOWN_MAX {
+                break;
+            }
+            if *skipped_bytes > bytes_max {
+                self.next = hold.fence;
+                return false;
+            }
+            let has_all = labels.iter().all(|(key, value)| {
+                *skipped_bytes += hold.metadata.len_bytes().unwrap_or(0) + SKIP_OVERHEAD_BYTES;
+                hold.metadata.get(key) == Some(value)
+            });
+            self.found.extend(has_all.then_some(hold.fence));
+        }
+        true
+    }
 }

@@ -14,6 +14,7 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::any;
 use lockstead_api::{ErrorBody, ErrorCode, REQUEST_GRACE_MS, Refusal, TERRAFORM_PATH, TerraformQuery};
 use lockstead_core::name::{METADATA_BYTES_MAX, REQUEST_ID_BYTES_MAX};
+use lockstead_core::notes::LockPause;
 use lockstead_core::{
     Acquire, Break, BreakReason, Caller, Denied, Extent, Get, HoldOff, HolderView, LockKey, Metadata, Mode, Op,
     Outcome, Release, RequestId, Target, Ttl, Verb, Via,
@@ -35,6 +36,8 @@ use crate::refused::Refused;
 /// The label that holds a run's lock info.
 const LABEL: &str = "lockstead.terraform";
 const REQUEST_ID_PREFIX: &str = "terraform-lock-id:";
+/// The start of the lock ID that stands for a pause.
+const PAUSE_ID: &str = "lockstead-paused";
 /// The TTL of the acquire that only fetches the token. It matters only if the lock has just become free.
 const FETCH_TTL_MS: i64 = 1_000;
 
@@ -173,9 +176,7 @@ impl<N: Node> RunRequest<'_, N> {
         match reply.outcome {
             Outcome::Granted(grant) => Ok(response::ok(&json!({"fence": grant.fence.0}))),
             Outcome::Held(held) => Ok(held_by(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
-            Outcome::Paused(lock, pause) => {
-                Ok(synthetic_info(StatusCode::LOCKED, None, &notes::paused(&lock, &pause).body.error.message))
-            }
+            Outcome::Paused(_, pause) => Ok(self.paused(StatusCode::LOCKED, &pause)),
             // Terraform takes a 409 for a held lock too, and then prints no reason.
             Outcome::NeedsUpgrade => {
                 Ok(synthetic_info(StatusCode::LOCKED, None, &Refusal::needs_upgrade().body.error.message))
@@ -189,7 +190,15 @@ impl<N: Node> RunRequest<'_, N> {
 
     /// Releases the run's lock. Without a run, this is Terraform's `force-unlock`.
     async fn unlock(&self, run: Option<&Run>) -> HttpResult {
-        let holder = match self.submit(Op::Get(Get { lock: self.lock.clone() }), 0).await? {
+        let found = self.submit(Op::Get(Get { lock: self.lock.clone() }), 0).await?;
+        // The repeated unlock of a run that had the lock still succeeds.
+        let is_forced = run.is_none_or(|run| run.id.starts_with(PAUSE_ID));
+        if let Outcome::GotNoted(view, _, notes) = &found
+            && let Some(pause) = notes.pause.as_ref().filter(|_| is_forced && view.holders.is_empty())
+        {
+            return Ok(self.paused(StatusCode::CONFLICT, pause));
+        }
+        let holder = match found {
             Outcome::Got(view) | Outcome::GotPart(view, _) | Outcome::GotNoted(view, ..) => {
                 view.holders.into_iter().next()
             }
@@ -281,6 +290,13 @@ impl<N: Node> RunRequest<'_, N> {
             self.shared.gate.load.note_delay(Duration::from_millis(waited_ms));
         }
         Ok(outcome)
+    }
+
+    /// Terraform prints only the ID of this lock info, so that has the reason too.
+    fn paused(&self, status: StatusCode, pause: &LockPause) -> Response {
+        let id = format!("{PAUSE_ID} {:?}", pause.pause.reason.as_str());
+        let why = notes::paused(&self.lock, pause).body.error.message;
+        response::json(status, &json!({"ID": id, "Who": "", "Info": why}))
     }
 
     fn conflict(&self, holder: &HolderView) -> Response {
