@@ -6,6 +6,7 @@ use rustix::io::Errno;
 
 use crate::flocked::Flocked;
 use crate::home::Home;
+use crate::optional_guard::OptionalGuard;
 use crate::spot::{Contents, Spot};
 use crate::{AcquireError, clock, fence};
 
@@ -27,9 +28,11 @@ pub(crate) enum Try {
 #[derive(Debug)]
 pub(crate) struct Taken {
     pub(crate) file: Flocked,
-    pub(crate) guard: Flocked,
+    /// `None` only for a hold without a fence.
+    pub(crate) guard: Option<Flocked>,
     pub(crate) home: Home,
-    pub(crate) fence: u64,
+    /// The fence, or why there is none.
+    pub(crate) fence: Result<u64, String>,
 }
 
 /// Tries once, which takes as many tries as somebody replaces files in the meantime. Never waits for a holder.
@@ -45,6 +48,9 @@ pub(crate) fn attempt(spot: &Spot) -> Result<Try, AcquireError> {
 
 fn once(spot: &Spot) -> Result<Try, AcquireError> {
     let home = Home::open(spot)?;
+    if spot.is_fence_optional {
+        return once_with_optional_fence(spot, home);
+    }
     // The guard comes first, so that two who try at once can't each have one of the files.
     let Some(guard) = home.try_lock(&spot.guard_name)? else { return Ok(Try::Held) };
     let file = match spot.contents {
@@ -55,9 +61,29 @@ fn once(spot: &Spot) -> Result<Try, AcquireError> {
     settle(spot, home, guard, file)
 }
 
+/// As [`once`], but only a guard that somebody holds keeps this try from a free file.
+fn once_with_optional_fence(spot: &Spot, home: Home) -> Result<Try, AcquireError> {
+    let Some(guard) = OptionalGuard::try_lock(&home, spot)? else { return Ok(Try::Held) };
+    let Some(file) = home.try_lock_foreign(&spot.file_name)? else { return Ok(Try::Held) };
+    let failed = |errno| AcquireError::from_file(&spot.path, errno);
+    if !is_intact(spot, &home, guard.locked(), &file).map_err(failed)? {
+        return Ok(Try::Replaced);
+    }
+    let fence = guard.raise_fence();
+    let guard = guard.into_locked();
+    if fence.is_err()
+        && let Some(guard) = &guard
+        && !guard.make_shared().map_err(failed)?
+    {
+        return Ok(Try::Replaced);
+    }
+    Ok(Try::Locked(Taken { file, guard, home, fence }))
+}
+
 /// Both are locked: it counts if they are where others look for them.
 fn settle(spot: &Spot, home: Home, guard: Flocked, file: Flocked) -> Result<Try, AcquireError> {
-    let is_ours = is_intact(spot, &home, &guard, &file).map_err(|errno| AcquireError::from_file(&spot.path, errno))?;
+    let is_ours =
+        is_intact(spot, &home, Some(&guard), &file).map_err(|errno| AcquireError::from_file(&spot.path, errno))?;
     if !is_ours {
         return Ok(Try::Replaced);
     }
@@ -67,12 +93,13 @@ fn settle(spot: &Spot, home: Home, guard: Flocked, file: Flocked) -> Result<Try,
     };
     let raised = fence::raise(files, clock::wall_us()).map_err(|error| refusal(spot, error))?;
     let fence = raised.ok_or_else(|| AcquireError::FenceExhausted { path: spot.dir.join(name) })?;
-    Ok(Try::Locked(Taken { file, guard, home, fence }))
+    Ok(Try::Locked(Taken { file, guard: Some(guard), home, fence: Ok(fence) }))
 }
 
 /// Whether both names, and that of the directory, lead to what is locked.
-pub(crate) fn is_intact(spot: &Spot, home: &Home, guard: &Flocked, file: &Flocked) -> Result<bool, Errno> {
-    Ok(home.leads_to(&spot.guard_name, guard)? && home.leads_to(&spot.file_name, file)? && home.is_in_place()?)
+pub(crate) fn is_intact(spot: &Spot, home: &Home, guard: Option<&Flocked>, file: &Flocked) -> Result<bool, Errno> {
+    let has_guard = guard.map_or(Ok(true), |guard| home.leads_to(&spot.guard_name, guard))?;
+    Ok(has_guard && home.leads_to(&spot.file_name, file)? && home.is_in_place()?)
 }
 
 fn refusal(spot: &Spot, error: io::Error) -> AcquireError {

@@ -14,6 +14,9 @@ pub const FENCE_MAX: u64 = (1 << 53) - 1;
 const MARK: &str = "fence=";
 const DIGITS: usize = 20;
 const LINE_BYTES: usize = MARK.len() + DIGITS + 1;
+/// A longer file is not the result of a merge.
+const MERGED_BYTES_MAX: usize = 4_096;
+const CONFLICT_MARKERS: [&str; 4] = ["<<<", "|||", "===", ">>>"];
 
 /// Raises the fence kept in `files`, all locked by the caller, above each of theirs, to the wall clock at least; `None`
 /// if no higher one is left.
@@ -44,6 +47,29 @@ pub(crate) fn may_hold_one(file: &File) -> io::Result<bool> {
     Ok(is_blank || parse(&contents).is_some())
 }
 
+/// Undoes what a merge or an editor has done to a fence: of several, the highest stays. Returns `false`, and changes
+/// nothing, if the file has anything but fences, conflict markers and white space.
+pub(crate) fn repair(file: &File) -> io::Result<bool> {
+    let length = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
+    if length > MERGED_BYTES_MAX {
+        return Ok(false);
+    }
+    let mut contents = vec![0; length];
+    file.read_exact_at(&mut contents, 0)?;
+    let text = String::from_utf8_lossy(&contents);
+    let mut highest = 0;
+    for line in text.trim_start_matches('\u{feff}').lines().map(str::trim) {
+        match parse(format!("{line}\n").as_bytes()) {
+            Some(fence) => highest = highest.max(fence),
+            None if line.is_empty() || CONFLICT_MARKERS.iter().any(|marker| line.starts_with(marker)) => {}
+            None => return Ok(false),
+        }
+    }
+    // Empty lines replace the rest first, so that a process that is killed here leaves a file that can be repaired.
+    file.write_all_at(format!("{:\n<length$}", line_of(highest)).as_bytes(), 0)?;
+    file.set_len(LINE_BYTES as u64).map(|()| true)
+}
+
 /// What the file holds, as far as it takes to see whether that is a fence and nothing else.
 fn read(file: &File) -> io::Result<Vec<u8>> {
     let mut contents = Vec::new();
@@ -66,7 +92,11 @@ fn parse(line: &[u8]) -> Option<u64> {
 }
 
 fn write(file: &File, fence: u64) -> io::Result<()> {
-    file.write_all_at(format!("{MARK}{fence:0DIGITS$}\n").as_bytes(), 0)
+    file.write_all_at(line_of(fence).as_bytes(), 0)
+}
+
+fn line_of(fence: u64) -> String {
+    format!("{MARK}{fence:0DIGITS$}\n")
 }
 
 #[cfg(test)]

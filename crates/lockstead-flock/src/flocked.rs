@@ -42,6 +42,20 @@ impl Flocked {
         Ok(None)
     }
 
+    /// Takes a shared lock instead. `None` if another open file has the exclusive one.
+    pub(crate) fn try_shared(fd: OwnedFd) -> Result<Option<Self>, Errno> {
+        let opened = Self { file: File::from(fd), pid: std::process::id() };
+        Ok(opened.make_shared()?.then_some(opened))
+    }
+
+    /// Turns the lock into a shared one. Some systems unlock first: this returns `false` if another has come between.
+    pub(crate) fn make_shared(&self) -> Result<bool, Errno> {
+        match retry_on_intr(|| flock(&self.file, FlockOperation::NonBlockingLockShared)) {
+            Err(Errno::WOULDBLOCK) => Ok(false),
+            locked => locked.map(|()| true),
+        }
+    }
+
     pub(crate) fn file(&self) -> &File {
         &self.file
     }

@@ -28,7 +28,7 @@ pub(crate) struct Home {
 const DIRECTORY: OFlags = OFlags::PATH.union(OFlags::DIRECTORY).union(OFlags::CLOEXEC);
 #[cfg(not(target_os = "linux"))]
 const DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::CLOEXEC);
-const LOCK_FILE: OFlags = OFlags::RDWR.union(OFlags::CREATE).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+pub(crate) const LOCK_FILE: OFlags = OFlags::RDWR.union(OFlags::CREATE).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 /// A pipe in the place of a file must not block the call.
 pub(crate) const READ_ONLY: OFlags =
     OFlags::RDONLY.union(OFlags::NOFOLLOW).union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
@@ -80,7 +80,7 @@ impl Home {
     /// As [`Home::try_lock`], whatever the file holds. Like `flock(1)`, it opens the file only for reading: a program that
     /// is open for writing can't be run.
     pub(crate) fn try_lock_foreign(&self, name: &OsStr) -> Result<Option<Flocked>, AcquireError> {
-        match Flocked::try_new(self.open_to_lock(name, READ_ONLY | OFlags::CREATE)?) {
+        match Flocked::try_new(self.open_shared_file(name, READ_ONLY | OFlags::CREATE)?) {
             // NFS gives an exclusive lock only to a writer.
             Err(Errno::BADF) => Flocked::try_new(self.open_to_lock(name, LOCK_FILE)?),
             tried => tried,
@@ -93,6 +93,11 @@ impl Home {
         let Ok(file) = self.open_to_read(name) else { return false };
         let tried = flock(&file, FlockOperation::NonBlockingLockExclusive);
         tried.and_then(|()| flock(&file, FlockOperation::Unlock)) == Err(Errno::WOULDBLOCK)
+    }
+
+    /// Opens a file that may be another user's. In a sticky directory, `fs.protected_regular` refuses `O_CREAT` for it.
+    pub(crate) fn open_shared_file(&self, name: &OsStr, flags: OFlags) -> Result<OwnedFd, AcquireError> {
+        self.open_to_lock(name, flags).or_else(|why| self.open_to_lock(name, flags - OFlags::CREATE).map_err(|_| why))
     }
 
     fn open_to_lock(&self, name: &OsStr, flags: OFlags) -> Result<OwnedFd, AcquireError> {
@@ -117,7 +122,11 @@ impl Home {
 
     /// Whether `name` in this directory still is the file that was locked.
     pub(crate) fn leads_to(&self, name: &OsStr, locked: &Flocked) -> Result<bool, Errno> {
-        is_same(statat(&self.fd, name, AtFlags::SYMLINK_NOFOLLOW), &fstat(locked.file())?)
+        self.is_name_of(name, locked.file())
+    }
+
+    pub(crate) fn is_name_of(&self, name: &OsStr, file: impl AsFd) -> Result<bool, Errno> {
+        is_same(statat(&self.fd, name, AtFlags::SYMLINK_NOFOLLOW), &fstat(file)?)
     }
 
     /// Whether the directory's path still leads to this directory.

@@ -59,8 +59,8 @@ impl LockDir {
     }
 }
 
-/// The hold of the lock on the file `path`, if there is one. The holder may be another program, such as `flock(1)`. Then
-/// the fence is 0 and the metadata is empty.
+/// The hold of the lock on the file `path`, if there is one. The holder may be another program, such as `flock(1)`, or
+/// have no fence. Then the fence is 0 and the metadata is empty.
 ///
 /// Like [`LockDir::inspect`], it takes a shared `flock` for an instant, and does not see the shared ones of others.
 ///
@@ -75,12 +75,13 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Option<Hold>, AcquireError> {
 
 /// The fence and the metadata of whoever has locked a file that other programs lock too.
 pub(crate) fn holder_of_file(lock_path: &Path) -> Result<(u64, Metadata), LockDirError> {
-    // Other programs don't lock the guard, and what is stored then belongs to an earlier hold.
-    if guard_path(lock_path).exists() && !is_locked(&guard_path(lock_path))? {
+    // Other programs don't lock the guard, and a holder without a fence shares it. What is stored then belongs to an
+    // earlier hold.
+    if guard_path(lock_path).exists() && !is_guard_locked(lock_path)? {
         return Ok((0, Metadata::default()));
     }
     let fence = stored_fence(lock_path);
-    Ok((fence, metadata::of_hold(lock_path, fence).unwrap_or_else(|| read_metadata(lock_path))))
+    Ok((fence, metadata::of_holder(lock_path, fence)))
 }
 
 /// The latest hold of the lock on the file `path`, whether it has ended or not. For a name in a directory of locks, pass
@@ -111,12 +112,18 @@ pub fn last_hold(path: impl AsRef<Path>) -> Result<Option<Hold>, AcquireError> {
 
 /// The lock file or its guard, if one is locked. Either keeps others out.
 pub(crate) fn locked_file(lock_path: &Path) -> Result<Option<PathBuf>, LockDirError> {
-    for path in [lock_path.to_owned(), guard_path(lock_path)] {
-        if is_locked(&path)? {
-            return Ok(Some(path));
-        }
+    if is_locked(lock_path)? {
+        return Ok(Some(lock_path.to_owned()));
     }
-    Ok(None)
+    Ok(is_guard_locked(lock_path)?.then(|| guard_path(lock_path)))
+}
+
+/// A process that may not read the guard goes by the lock file alone.
+fn is_guard_locked(lock_path: &Path) -> Result<bool, LockDirError> {
+    match is_locked(&guard_path(lock_path)) {
+        Err(LockDirError::PermissionDenied { .. }) => Ok(false),
+        found => found,
+    }
 }
 
 /// The fence of the latest hold; 0 if there is none. Every holder writes it to the guard, but not to the lock file.

@@ -39,7 +39,7 @@
 //! # Invariants
 //! 1. A holder has an exclusive `flock` on `x` and on `.x.guard`, and after it had both, both names led to the files
 //!    that it locked. So one of the two can be deleted or replaced at any time, a hold included, and nobody else gets
-//!    in.
+//!    in. Only [`Waiter::with_optional_fence`] settles for a shared lock on the guard, or for `x` alone.
 //! 2. Each try opens files of its own, so a thread excludes the other threads of its process like any other process.
 //! 3. Only the process that acquired unlocks. A forked child that drops its copy of a lock changes nothing.
 //! 4. A release unlocks, it does not only close: a forked child that still has the file open keeps nothing. Only what
@@ -75,7 +75,9 @@ mod metadata;
 #[path = "../../../tests/rust/harness/mutations.rs"]
 mod mutations;
 mod names;
+mod optional_guard;
 mod queue;
+mod seen_files;
 mod spot;
 mod waiter;
 

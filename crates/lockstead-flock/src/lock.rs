@@ -6,6 +6,7 @@ use std::path::Path;
 
 use crate::attempt::{Taken, is_intact};
 use crate::file_system::{self, Warning};
+use crate::flocked::Flocked;
 use crate::metadata::{self, Metadata};
 use crate::names;
 use crate::spot::{Contents, Spot};
@@ -44,7 +45,13 @@ impl FileLock {
     /// It is kept in both locked files, or in the guard alone after [`Waiter::for_file`](crate::Waiter::for_file). If it
     /// is lost there, it rises as long as the wall clock does not go back.
     pub fn fence(&self) -> u64 {
-        self.taken.fence
+        self.taken.fence.as_ref().copied().unwrap_or(0)
+    }
+
+    /// Why this hold has no fence, for people. Then [`FileLock::fence`] is 0. That happens only after
+    /// [`Waiter::with_optional_fence`](crate::Waiter::with_optional_fence).
+    pub fn why_no_fence(&self) -> Option<&str> {
+        self.taken.fence.as_ref().err().map(String::as_str)
     }
 
     /// What others are shown of this hold.
@@ -60,14 +67,15 @@ impl FileLock {
     /// Whether the locked files are still in place. One of them deleted is no harm yet; if both are, others may get in.
     /// `false` also if it can't be found out.
     pub fn is_intact(&self) -> bool {
-        is_intact(&self.spot, &self.taken.home, &self.taken.guard, &self.taken.file).unwrap_or(false)
+        is_intact(&self.spot, &self.taken.home, self.taken.guard.as_ref(), &self.taken.file).unwrap_or(false)
     }
 
     /// Whether both locked files, or their directory, were removed or replaced, so that others can take the lock.
     pub fn is_lost(&self) -> bool {
         let Taken { home, guard, file, .. } = &self.taken;
         let is_gone = |name, locked| home.leads_to(name, locked) == Ok(false);
-        home.is_in_place() == Ok(false) || is_gone(&self.spot.guard_name, guard) && is_gone(&self.spot.file_name, file)
+        let lacks_guard = guard.as_ref().is_none_or(|guard| is_gone(&self.spot.guard_name, guard));
+        home.is_in_place() == Ok(false) || lacks_guard && is_gone(&self.spot.file_name, file)
     }
 
     /// Releases the lock. Dropping does the same, without an answer.
@@ -100,7 +108,7 @@ impl FileLock {
 
     /// The open files that have the kernel's lock. A program that inherits them keeps the lock until it is released.
     pub fn descriptors(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
-        [&self.taken.file, &self.taken.guard].into_iter().map(|locked| locked.file().as_fd())
+        std::iter::once(&self.taken.file).chain(&self.taken.guard).map(|locked| locked.file().as_fd())
     }
 
     fn end(&mut self) -> Result<(), ReleaseError> {
@@ -113,22 +121,33 @@ impl FileLock {
         }
         let (home, sidecar) = (&self.taken.home, names::sidecar(&self.spot.file_name));
         let last = names::last(&self.spot.file_name);
-        if self.owns_sidecar() {
+        // After a loss, the metadata may be the next holder's already.
+        if !self.is_lost() && self.owns_sidecar() {
             // A rename over an existing file would make ext4 write the data to disk at each release.
             let kept = home.remove(&last).and_then(|()| home.rename(&sidecar, &last));
             let _best_effort = kept.or_else(|_| home.remove(&sidecar));
         }
-        let unlocked = self.taken.file.unlock().and(self.taken.guard.unlock());
+        let unlocked = self.taken.file.unlock().and(self.taken.guard.as_ref().map_or(Ok(()), Flocked::unlock));
         unlocked.map_err(|errno| ReleaseError::Io { path: self.spot.path.clone(), source: errno.into() })
     }
 
     /// Only a holder writes, so one temporary name is enough and nothing piles up after crashes.
     fn write_metadata(&self) -> std::io::Result<()> {
+        let home = &self.taken.home;
+        if self.taken.fence.is_err() {
+            // The stored fence stays, so the record of that earlier hold would pass for the latest.
+            let _best_effort = home.remove(&names::last(&self.spot.file_name));
+        }
         let temporary = names::temporary(&self.spot.file_name);
-        let mut file = std::fs::File::from(self.taken.home.create_anew(&temporary)?);
-        file.write_all(&self.metadata.to_json(self.taken.fence)?)?;
+        let json = self.metadata.to_json(self.fence())?;
         let name = if self.owns_sidecar() { names::sidecar } else { names::last };
-        Ok(self.taken.home.rename(&temporary, &name(&self.spot.file_name))?)
+        let written = std::fs::File::from(home.create_anew(&temporary)?).write_all(&json);
+        let placed = written.and_then(|()| Ok(home.rename(&temporary, &name(&self.spot.file_name))?));
+        if placed.is_err() {
+            // In a sticky directory, no other user could remove it to write their own metadata.
+            let _best_effort = home.remove(&temporary);
+        }
+        placed
     }
 
     /// Beside a file of other programs, `NAME.meta.json` may be theirs too. The job itself may have written it.

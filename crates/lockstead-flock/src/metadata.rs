@@ -83,6 +83,15 @@ pub(crate) fn of_hold(lock_path: &Path, fence: u64) -> Option<Metadata> {
     })
 }
 
+/// The metadata of the hold with this fence, which goes on. In a sticky directory or on a full disk, a holder may have
+/// failed to replace that of an earlier hold.
+pub(crate) fn of_holder(lock_path: &Path, fence: u64) -> Metadata {
+    of_hold(lock_path, fence).unwrap_or_else(|| {
+        let record = read(&metadata_path(lock_path)).ok().and_then(|text| serde_json::from_slice::<Record>(&text).ok());
+        if record.is_some_and(|record| record.fence < fence) { Metadata::default() } else { read_metadata(lock_path) }
+    })
+}
+
 /// Whether something is at the path of the metadata that no holder has written. A power cut can leave an empty file.
 pub(crate) fn is_displaced(lock_path: &Path) -> bool {
     let has_owner = |object: Map<String, Value>| object.contains_key("owner_pid");

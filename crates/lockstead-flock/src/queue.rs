@@ -25,6 +25,8 @@ use crate::home::Home;
 use crate::{clock, names};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
+/// The most time between two polls that counts as silence. It is a little more than a waiter may sleep.
+const POLL_GAP_MAX: Duration = Duration::from_millis(300);
 /// After this long without a heartbeat, the waiters in front of the silent one are watched too.
 const SILENCE_DOUBTED: Duration = Duration::from_millis(500);
 /// After this long without a heartbeat, a waiter is passed over.
@@ -93,7 +95,7 @@ impl Queue {
     pub(crate) fn is_behind(&mut self, home: &Home) -> bool {
         let now = clock::now();
         // If this process was paused, the whole machine may have been, and the others have had no time for a heartbeat.
-        let elapsed = (now - std::mem::replace(&mut self.watched_at, now)).min(HEARTBEAT_INTERVAL);
+        let elapsed = (now - std::mem::replace(&mut self.watched_at, now)).min(POLL_GAP_MAX);
         let Some(queue) = self.ahead.first_key_value().and_then(|_| home.child(&self.name).ok()) else {
             self.ahead.clear();
             return false;
@@ -124,6 +126,13 @@ impl Queue {
             home.remove_child_if_empty(&self.name);
         }
         is_behind
+    }
+
+    /// The ticket of the nearest waiter ahead that is not passed over.
+    pub(crate) fn ticket_ahead(&self, home: &Home) -> Option<io::Result<File>> {
+        let (number, _) = self.ahead.iter().rfind(|(_, watched)| watched.silence < SILENCE_MAX)?;
+        let ticket = home.child(&self.name).and_then(|queue| queue.open_to_read(&name_of(*number)));
+        Some(ticket.map(File::from).map_err(io::Error::from))
     }
 
     /// Joins the queue or stays in it.

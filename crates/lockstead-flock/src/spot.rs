@@ -30,6 +30,8 @@ pub(crate) enum Contents {
 pub(crate) struct Spot {
     pub(crate) trust: Trust,
     pub(crate) contents: Contents,
+    /// See [`Waiter::with_optional_fence`](crate::Waiter::with_optional_fence).
+    pub(crate) is_fence_optional: bool,
     pub(crate) dir: PathBuf,
     pub(crate) path: PathBuf,
     pub(crate) file_name: OsString,
@@ -76,6 +78,7 @@ impl Spot {
         Self {
             trust,
             contents: Contents::Fence,
+            is_fence_optional: false,
             dir: dir.to_owned(),
             path: dir.join(file_name),
             file_name: file_name.to_owned(),

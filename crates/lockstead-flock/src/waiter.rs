@@ -1,5 +1,6 @@
 //! A wait for a lock in the order of arrival, one step at a time.
 
+use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -8,7 +9,8 @@ use crate::acquire::refused;
 use crate::attempt::{Try, attempt};
 use crate::home::Home;
 use crate::queue::Queue;
-use crate::spot::Spot;
+use crate::seen_files::SeenFiles;
+use crate::spot::{Contents, Spot};
 use crate::{AcquireError, AcquireOptions, FileLock, LockDir, clock, inspect};
 
 /// How often a waiter that is not first looks at the lock.
@@ -18,7 +20,7 @@ const UNUSED_TIME_MAX: Duration = Duration::from_secs(4);
 
 /// A wait for a lock that the caller drives, so that it can wait for other things too. Waiters are served in the order of
 /// their first [`poll`](Waiter::poll). Dropping one leaves the queue. Each hand-over takes up to one interval between
-/// polls.
+/// polls. If the lock's files are removed during the wait, it still waits for the holder of the old ones.
 ///
 /// ```
 /// use std::time::Duration;
@@ -46,6 +48,7 @@ pub struct Waiter {
     started: Instant,
     queue: Queue,
     queue_error: Option<io::Error>,
+    seen: SeenFiles,
     has_tried: bool,
     looked_at: Instant,
     /// Since when each look has found the lock free, and with which fence.
@@ -73,9 +76,28 @@ impl Waiter {
         Ok(Self::new(Spot::of_foreign_file(path.as_ref())?, options))
     }
 
+    /// Lets a waiter of [`Waiter::for_file`] get a free lock wherever `flock(1)` does, even if the guard can't be written or
+    /// created. Such a hold has no fence: check [`FileLock::why_no_fence`]. A guard that somebody holds still refuses, if
+    /// it can be read. One that a merge has filled with conflict markers is repaired.
+    #[must_use]
+    pub fn with_optional_fence(mut self) -> Self {
+        self.spot.is_fence_optional = self.spot.contents == Contents::Foreign;
+        self
+    }
+
     fn new(spot: Spot, options: AcquireOptions) -> Self {
         let (queue, now) = (Queue::of(&spot.file_name), clock::now());
-        Self { spot, options, started: now, queue, queue_error: None, has_tried: false, looked_at: now, unused: None }
+        Self {
+            spot,
+            options,
+            started: now,
+            queue,
+            queue_error: None,
+            seen: SeenFiles::default(),
+            has_tried: false,
+            looked_at: now,
+            unused: None,
+        }
     }
 
     /// Takes the lock if it is free and nobody waits ahead. After `None`, call this again in
@@ -107,6 +129,16 @@ impl Waiter {
         self.queue_error.as_ref()
     }
 
+    /// A file whose exclusive `flock` is in this waiter's way, if there is one. The next poll can then wait for up to
+    /// 250 ms, if something wakes the caller once a shared `flock` on that file succeeds. Unlock that at once.
+    pub fn blocker(&self) -> Option<File> {
+        if self.is_over() {
+            return None;
+        }
+        let ticket = self.queue.ticket_ahead(&Home::open(&self.spot).ok()?);
+        ticket.or_else(|| self.seen.locked().map(File::try_clone))?.ok()
+    }
+
     fn is_over(&self) -> bool {
         self.started.elapsed() >= self.options.wait_timeout
     }
@@ -115,6 +147,8 @@ impl Waiter {
         let (home, is_over) = (Home::open(&self.spot)?, self.is_over());
         let tried = if self.queue.is_behind(&home) {
             self.look_from_behind()?
+        } else if self.seen.locked().is_some() {
+            Some(Try::Held)
         } else if self.has_tried && !is_over && home.is_taken(&self.spot.file_name) {
             // A try would take the guard first. A waiter that is stopped at that moment would keep everybody out.
             None
@@ -131,7 +165,10 @@ impl Waiter {
             }
             Some(refusal) if is_over => return Err(refused(&self.spot, &refusal, self.started.elapsed())),
             _ if self.options.wait_timeout.is_zero() => {}
-            _ => self.queue_error = self.queue.stay(&home).err(),
+            _ => {
+                self.seen.update(&home, &self.spot);
+                self.queue_error = self.queue.stay(&home).err();
+            }
         }
         Ok(None)
     }
@@ -142,7 +179,7 @@ impl Waiter {
             return Ok(None);
         }
         self.looked_at = clock::now();
-        if inspect::locked_file(&self.spot.path)?.is_some() {
+        if self.seen.locked().is_some() || inspect::locked_file(&self.spot.path)?.is_some() {
             self.unused = None;
             return Ok(Some(Try::Held));
         }

@@ -1,0 +1,41 @@
+//! The files of a lock that a waiter has seen. It keeps them open, because a cleaner such as `git clean` may remove
+//! them while their holder still works.
+
+use std::fs::File;
+
+use crate::flocked::is_locked_exclusively;
+use crate::home::Home;
+use crate::spot::Spot;
+
+/// Beyond this many files that are removed and still locked, a waiter forgets the oldest.
+const FILES_MAX: usize = 8;
+
+/// The present guard and lock file, and earlier ones that are still locked.
+#[derive(Debug, Default)]
+pub(crate) struct SeenFiles(Vec<File>);
+
+impl SeenFiles {
+    pub(crate) fn update(&mut self, home: &Home, spot: &Spot) {
+        let names = [&spot.guard_name, &spot.file_name];
+        let is_at = |name, file: &File| home.is_name_of(name, file) == Ok(true);
+        for name in names {
+            if !self.0.iter().any(|file| is_at(name, file))
+                && let Ok(new) = home.open_to_read(name)
+            {
+                self.0.retain(|file| names.iter().any(|name| is_at(name, file)) || is_locked(file));
+                self.0.push(new.into());
+            }
+        }
+        self.0.drain(..self.0.len().saturating_sub(FILES_MAX));
+    }
+
+    /// One of them that somebody has locked exclusively. A guard comes before its file, because a look at the file can
+    /// refuse a `flock -n`.
+    pub(crate) fn locked(&self) -> Option<&File> {
+        self.0.iter().find(|file| is_locked(file))
+    }
+}
+
+fn is_locked(file: &File) -> bool {
+    is_locked_exclusively(file) == Ok(true)
+}
