@@ -45,7 +45,7 @@ pub(crate) enum Command {
     #[command(after_help = dev::AFTER_HELP)]
     Dev(dev::DevArgs),
     /// Run a command while holding a lock, and stop it if the lock is lost.
-    #[command(after_help = exec::AFTER_HELP)]
+    #[command(before_help = exec::EXAMPLES, after_help = exec::AFTER_HELP)]
     Exec(exec::ExecArgs),
     /// The part of `exec` that holds the lock.
     #[command(hide = true)]

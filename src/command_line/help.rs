@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn what_is_to_be_pasted_is_not_broken_on_a_terminal_of_eighty_columns() {
         for sub in command().get_subcommands() {
-            let examples = sub.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let examples = crate::commands::man::notes_of(sub);
             let long = examples.lines().find(|line| line.starts_with("  ") && line.chars().count() > 80);
             assert_eq!(long, None, "{}", sub.get_name());
         }

@@ -118,7 +118,7 @@ fn describe(page: &mut String, parent: &str, command: &Command, common: &Common,
 
 /// The text after a command's options. If an earlier command has the same exit codes, a link replaces them.
 fn after_help(name: &str, command: &Command, exit_codes: &mut ExitCodes) -> String {
-    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let text = crate::commands::man::notes_of(command);
     let (mut link, mut paragraphs) = (String::new(), Vec::new());
     for paragraph in text.split_terminator("\n\n") {
         if let Some(first) = exit_codes.get(paragraph) {

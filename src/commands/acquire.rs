@@ -96,7 +96,7 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
         owner,
         request_id,
         delay,
-        metadata: hints::with_mark(labels::of_the_caller(labels), None),
+        metadata: hints::with_sequence(hints::with_mark(labels::of_the_caller(labels), None), terms.sequence),
         ..Acquire::default()
     };
     let client = client(&api.nodes)?;
@@ -107,8 +107,8 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
         never = blockers::announce(&request.name, &given_terms, &request.metadata, &client), if may_wait => never,
     };
     let reply = reply.map_err(|error| print_refusal(error, &api)).map_err(|error| {
-        let superseded = notes::superseded_line(terms.sequence, &error);
-        superseded.map_or_else(|| with_retry_advice(error), |line| Failure::new(Exit::Busy, line))
+        let superseded = notes::superseded(terms.sequence, &error);
+        superseded.map_or_else(|| with_retry_advice(error), |it| Failure::new(Exit::Busy, it.line))
     })?;
     match reply.granted(&request) {
         Ok(granted) => {

@@ -14,7 +14,14 @@ pub(crate) struct ManArgs {
 
 /// Writes a manual page for each command.
 pub(crate) fn run(args: &ManArgs, program: clap::Command) -> Result<Exit, Failure> {
+    let program = program.mut_subcommand("exec", |exec| exec.clone().after_help(notes_of(&exec)));
     let written = std::fs::create_dir_all(&args.dir).and_then(|()| clap_mangen::generate_to(program, &args.dir));
     written.map_err(|error| Failure::usage(format!("{}: {error}", args.dir.display())))?;
     Ok(Exit::Done)
+}
+
+/// The text after a command's options in a manual. It ends with the examples, also if `--help` begins with them.
+pub(crate) fn notes_of(command: &clap::Command) -> String {
+    let parts = command.get_after_help().into_iter().chain(command.get_before_help());
+    parts.map(ToString::to_string).collect::<Vec<_>>().join("\n\n")
 }

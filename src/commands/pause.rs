@@ -67,6 +67,8 @@ pub(crate) fn pause(PauseArgs { name, reason, length, api }: PauseArgs) -> Resul
         say(&format!("{} is paused {end}. {holders}", quoted(&name)));
         if name.ends_with('/') || name.contains('*') {
             say(&format!("warning: {} is taken as one exact name, so no other lock is paused", quoted(&name)));
+        } else if timeout(LOOK_UP_TIME_MAX, is_unknown(&client, &state)).await == Ok(true) {
+            say(&format!("warning: the cluster knows of no use of {}: check the name", quoted(&name)));
         }
         Ok(Exit::Done)
     })
@@ -90,6 +92,15 @@ pub(crate) fn resume(ResumeArgs { name, api }: ResumeArgs) -> Result<Exit, Failu
         }
         Ok(Exit::Done)
     })
+}
+
+/// Whether nothing but its pause shows that a lock exists.
+async fn is_unknown(client: &Client, lock: &LockState) -> bool {
+    lock.held.holders.is_empty()
+        && lock.waiters.is_empty()
+        && lock.sequence.is_none()
+        && client.history(&lock.name, 1).await.is_ok_and(|reply| reply.outcome.holds.is_empty())
+        && client.job(&lock.name, None).await.is_ok_and(|reply| reply.outcome.is_none())
 }
 
 /// The notes of a lock, if a node tells them soon. Only the wording of the messages depends on them.

@@ -7,11 +7,13 @@ use std::path::Path;
 use lockstead_client::api::{HolderBody, LockMode};
 use lockstead_core::Fence;
 use lockstead_flock::{Hold, LockDir, NAME_BYTES_MAX};
+use rustix::io::Errno;
+use rustix::process::{Pid, test_kill_process};
 
 use crate::options::Files;
 use crate::output::{Failure, escaped, say};
 use crate::system::mark::{self, HOLDER_NAME};
-use crate::system::processes::{Process, named};
+use crate::system::processes::{Process, has_flock_of, named};
 
 /// As in `held by pid 311 (host=web-3 program=backup.sh), since …, fence 7`.
 pub(crate) fn held_line(hold: &Hold) -> String {
@@ -36,17 +38,57 @@ pub(crate) fn holder(hold: &Hold) -> String {
 
 /// The processes that keep a lock after the one named in its metadata has ended.
 fn inheritors(hold: &Hold) -> Vec<Process> {
-    let (owner, mut others): (Vec<_>, Vec<_>) = Process::all()
-        .into_iter()
-        .partition(|process| process.id.as_raw_pid().cast_unsigned() == hold.metadata.owner_pid);
-    if owner.iter().any(|owner| owner.has_locked(&hold.path)) {
+    let (lockers, others): (Vec<_>, Vec<_>) = Process::all().into_iter().partition(|it| it.has_locked(&hold.path));
+    if lockers.iter().any(|locker| locker.has_id(hold.metadata.owner_pid)) {
         return Vec::new();
     }
-    others.retain(|process| {
-        process.name != HOLDER_NAME
-            && (process.has_locked(&hold.path) || mark::is_on(process.id, hold.fence) == Some(true))
-    });
-    others
+    let marked = others.into_iter().filter(|process| is_marked(process, hold));
+    let mut found: Vec<_> = lockers.into_iter().chain(marked).filter(|process| process.name != HOLDER_NAME).collect();
+    found.sort_by_key(|process| process.id.as_raw_pid());
+    found
+}
+
+fn is_marked(process: &Process, hold: &Hold) -> bool {
+    match owner(hold) {
+        Some(exec) if hold.fence == 0 => mark::is_of_job(process.id, exec, 0) == Some(true),
+        _ => mark::is_on(process.id, hold.fence) == Some(true),
+    }
+}
+
+fn owner(hold: &Hold) -> Option<Pid> {
+    Pid::from_raw(hold.metadata.owner_pid.try_into().ok()?)
+}
+
+/// The names of the processes that keep a lock, if the job that took it has surely ended.
+pub(crate) fn left_behind(hold: &Hold) -> Option<String> {
+    let mut lockers = Process::all();
+    lockers.retain(|process| process.has_locked(&hold.path));
+    // An exec has the files open for as long as it runs. The holder of a nested one may have them too.
+    let has_exec = |holder: &Process| lockers.iter().any(|locker| Some(locker.id) == holder.parent);
+    let owner_runs = lockers.iter().any(|locker| locker.has_id(hold.metadata.owner_pid));
+    let orphan = lockers.iter().find(|it| !owner_runs && it.name == HOLDER_NAME && !has_exec(it));
+    let has_dead_owner = || owner(hold).is_some_and(|it| test_kill_process(it) == Err(Errno::SRCH) && has_flock_of(it));
+    (orphan.is_some() || has_dead_owner()).then(|| match (&inheritors(hold)[..], orphan) {
+        ([], Some(holder)) => format!("the processes that {holder} waits for"),
+        ([], None) => "processes of another user".to_owned(),
+        (found, _) => named(found),
+    })
+}
+
+/// Whether an `exec` around this process has the hold.
+pub(crate) fn encloses(hold: &Hold) -> bool {
+    let is_its_exec = |it: &Process| mark::encloses_without_fence(it.id) && it.has_locked(&hold.path);
+    mark::enclosing_fences().contains(&hold.fence) || hold.fence == 0 && Process::all().iter().any(is_its_exec)
+}
+
+/// No fence ties the metadata to a hold without a fencing token. It counts as long as a process of that job runs.
+fn with_metadata_of_job(hold: Hold) -> Hold {
+    if hold.fence > 0 {
+        return hold;
+    }
+    let mut described = hold.clone();
+    described.metadata = lockstead_flock::read_metadata(&hold.name);
+    if Process::all().iter().any(|process| is_marked(process, &described)) { described } else { hold }
 }
 
 pub(crate) fn holder_body(hold: &Hold) -> HolderBody {
@@ -75,7 +117,7 @@ pub(crate) fn hold(files: &Files, name: &str) -> Result<Option<Hold>, Failure> {
         Files::InDirectory(directory) => {
             open(directory)?.map_or(Ok(None), |locks| locks.inspect(name)).map_err(unusable)
         }
-        Files::AtPath => lockstead_flock::inspect(path(name)?).map_err(unusable),
+        Files::AtPath => Ok(lockstead_flock::inspect(path(name)?).map_err(unusable)?.map(with_metadata_of_job)),
     }
 }
 

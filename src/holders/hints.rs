@@ -1,5 +1,5 @@
 //! The labels that are meant for the node, and not for people. By `exec` it joins the holds and waits of nested commands,
-//! and `standby` marks a long wait as normal.
+//! and `standby` marks a long wait as normal. `sequence` is for people too: the node keeps no number with a waiter or a past hold.
 //!
 //! A hint never replaces a label of the user, and is left out if the labels have no room for it.
 
@@ -11,6 +11,7 @@ use crate::system::mark;
 
 const EXEC: &str = "exec";
 const STANDBY: &str = "standby";
+const SEQUENCE: &str = "sequence";
 /// A node reads this many words of the label `exec`.
 const ENCLOSING_MAX: usize = 16;
 
@@ -21,6 +22,23 @@ pub(crate) fn with_mark(labels: Labels, exec: Option<Pid>) -> Labels {
     words.truncate(ENCLOSING_MAX);
     words.extend(exec.map(|exec| exec.as_raw_pid().to_string()));
     if words.is_empty() { labels } else { with(labels, EXEC, words.join(" ")) }
+}
+
+/// Adds the number of `--sequence`.
+pub(crate) fn with_sequence(labels: Labels, number: Option<u64>) -> Labels {
+    number.into_iter().fold(labels, |labels, number| with(labels, SEQUENCE, number.to_string()))
+}
+
+pub(crate) fn has_sequence(labels: &Labels, number: u64) -> bool {
+    labels.get(SEQUENCE) == Some(&number.to_string())
+}
+
+/// The labels for a line that names this number itself.
+pub(super) fn without_sequence(mut labels: Labels, number: u64) -> Labels {
+    if has_sequence(&labels, number) {
+        labels.remove(SEQUENCE);
+    }
+    labels
 }
 
 /// Adds the label of a standby.

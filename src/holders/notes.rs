@@ -3,7 +3,7 @@
 use lockstead_client::api::{LIST_PATH, LISTED_MAX, LockPage, LockState, PauseBody, Refusal, SequenceBody};
 use lockstead_client::{CallError, Client, Freshness, Reply};
 
-use super::labels;
+use super::{hints, labels};
 use crate::output::{Reader, ago, escaped, from_now, in_seconds, quoted};
 
 /// The pause and the sequence number in the reply to a `get`.
@@ -48,16 +48,28 @@ pub(crate) fn sequence_line(sequence: &SequenceBody, reader: Reader) -> String {
     let when = if reader == Reader::Person { ago(acquired_at) } else { format!("at {}", escaped(acquired_at)) };
     format!(
         "sequence {number} was granted to {} {when}, fence {fence}",
-        labels::in_full(None, key.as_deref(), metadata)
+        labels::in_full(None, key.as_deref(), &hints::without_sequence(metadata.clone(), *number))
     )
 }
 
-/// The line for a request that a higher sequence number has refused; `None` for any other error.
-pub(crate) fn superseded_line(own: Option<u64>, error: &CallError) -> Option<String> {
+/// The refusal of a request by a higher sequence number.
+pub(crate) struct Superseded {
+    pub(crate) line: String,
+    /// Its number is below half the last, as when a CI counts from 1 again. Then all later requests are refused too.
+    pub(crate) is_far_below: bool,
+}
+
+/// Returns `None` for any other error.
+pub(crate) fn superseded(own: Option<u64>, error: &CallError) -> Option<Superseded> {
     let CallError::BadRequest(refusal) = error else { return None };
     let more = serde_json::from_slice::<Refusal>(&refusal.raw).ok()?.more;
-    let higher = sequence_line(more.sequence.as_ref()?, Reader::of_messages());
-    Some(format!("sequence {} of {} is superseded: {higher}", own?, quoted(&more.name?)))
+    let own = own?;
+    let last = more.sequence?;
+    let higher = sequence_line(&last, Reader::of_messages());
+    let is_far_below = own.saturating_mul(2) < last.number;
+    let advice = if is_far_below { ". If the numbers have started again, see `lockstead sequence reset`" } else { "" };
+    let line = format!("sequence {own} of {} is superseded: {higher}{advice}", quoted(&more.name?));
+    Some(Superseded { line, is_far_below })
 }
 
 /// All locks with this prefix that have a `pause`, or all that have a `sequence`.

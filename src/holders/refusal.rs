@@ -23,6 +23,7 @@ pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired)
                 lock.queue_len
             )
         }
+        // Only a leader of 0.4.0 lets such a request block others.
         NotAcquired::Held(InTheWay { name: other, paused: Some(pause), .. })
             if !terms.names(name).contains(&other.as_str()) =>
         {

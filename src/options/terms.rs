@@ -100,6 +100,11 @@ impl TermsArgs {
         self.any_of.sort_by_key(|name| names.iter().position(|last| last == name));
     }
 
+    /// Shortens the pool to this many locks.
+    pub(crate) fn keep_first(&mut self, count: usize) {
+        self.any_of.truncate(count);
+    }
+
     pub(crate) fn is_pool(&self) -> bool {
         !self.any_of.is_empty()
     }

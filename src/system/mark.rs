@@ -1,7 +1,8 @@
 //! The mark that `exec` puts into the environment of a job: `PID:FENCE` for each `exec` around it, outermost first.
 //!
 //! The fence identifies a hold however its cluster or directory was spelled. Fences begin at the wall clock in
-//! microseconds, so those of different clusters differ too.
+//! microseconds, so those of different clusters differ too. A file lock without a fencing token has 0, which identifies
+//! nothing.
 
 use rustix::process::Pid;
 
@@ -30,6 +31,11 @@ pub(crate) fn enclosing_fences() -> Vec<u64> {
     fences(&own())
 }
 
+/// Whether this process runs under that `exec`, and its lock has no fence.
+pub(crate) fn encloses_without_fence(exec: Pid) -> bool {
+    enclosing().contains(&format!("{}:0", exec.as_raw_pid()))
+}
+
 /// Whether a process runs under the lock with this fence; `None` if its environment can't be read.
 pub(crate) fn is_on(process: Pid, fence: u64) -> Option<bool> {
     processes::variable(process, VARIABLE).map(|mark| fences(&mark).contains(&fence))
@@ -46,5 +52,5 @@ fn own() -> String {
 }
 
 fn fences(mark: &str) -> Vec<u64> {
-    mark.split(' ').filter_map(|part| part.split_once(':')?.1.parse().ok()).collect()
+    mark.split(' ').filter_map(|part| part.split_once(':')?.1.parse().ok()).filter(|fence| *fence > 0).collect()
 }

@@ -13,6 +13,7 @@ mod parent;
 pub(crate) mod platform;
 pub(crate) mod processes;
 mod signals;
+pub(crate) mod unlocks;
 
 pub(crate) use files::{check_can_create, further_descriptors, read_file, read_lossy};
 pub(crate) use inbox::{Inbox, Received, Sender, end_by_interrupt};

@@ -54,6 +54,34 @@ impl Process {
         self.name == String::from_utf8_lossy(&name.as_bytes()[..name.len().min(NAME_BYTES_MAX)])
     }
 
+    /// The first word of its command line, which a daemon may have replaced by a title.
+    pub(crate) fn title(&self) -> String {
+        let words = fs::read(file(self.id, "cmdline")).unwrap_or_default();
+        String::from_utf8_lossy(words.split(|byte| *byte == 0).next().unwrap_or_default()).into_owned()
+    }
+
+    /// Whether it has this id, here or in a container.
+    pub(crate) fn has_id(&self, id: u32) -> bool {
+        let status = fs::read(file(self.id, "status")).unwrap_or_default();
+        let status = String::from_utf8_lossy(&status);
+        let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
+        self.id.as_raw_pid().cast_unsigned() == id || ids.split_whitespace().any(|it| it.parse() == Ok(id))
+    }
+
+    /// Whether `other` writes to its stdin and reads from its stdout, through pipes.
+    pub(crate) fn is_coprocess_of(&self, other: &Self) -> bool {
+        // The permissions of such a link tell which end of the pipe it is.
+        let pipe_at = |link: PathBuf| {
+            let pipe = fs::read_link(&link).ok().filter(|target| target.to_string_lossy().starts_with("pipe:"))?;
+            Some((pipe, link.symlink_metadata().ok()?.permissions().readonly()))
+        };
+        ["fd/0", "fd/1"].into_iter().all(|stream| {
+            let Some((pipe, is_read_end)) = pipe_at(file(self.id, stream)) else { return false };
+            let far_end = Some((pipe, !is_read_end));
+            fs::read_dir(file(other.id, "fd")).into_iter().flatten().flatten().any(|it| pipe_at(it.path()) == far_end)
+        })
+    }
+
     /// Whether it has a descriptor with a lock on this file.
     pub(crate) fn has_locked(&self, path: &Path) -> bool {
         let identity = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
@@ -91,6 +119,13 @@ pub(crate) fn named(processes: &[Process]) -> String {
         1..=NAMED_MAX => names,
         all => format!("{names} and {} more", all - NAMED_MAX),
     }
+}
+
+/// Whether the kernel lists a `flock` that the process with this id took. It shows that to every user, and outside of
+/// containers also after the end of that process.
+pub(crate) fn has_flock_of(id: Pid) -> bool {
+    let is_of_it = |line: &str| matches!(line.split_whitespace().collect::<Vec<_>>()[..], [_, "FLOCK", _, _, taker, ..] if parse_id(taker) == Some(id));
+    is_mounted() && read_lossy("/proc/locks").lines().any(is_of_it)
 }
 
 /// The value that a variable had when a process started: empty if it had none, `None` if that can't be read.

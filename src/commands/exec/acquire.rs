@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::args::ExecArgs;
 use super::in_the_way;
 use super::messages::{ExecMessage, Messages};
+use super::retry::{Earlier, Untried};
 use super::schedule::Turn;
 use crate::holders::labels::{self, Labels};
 use crate::holders::{blockers, hints};
@@ -32,6 +33,7 @@ pub(super) enum Unacquired {
 pub(super) struct Request<'a> {
     pub(super) args: &'a ExecArgs,
     pub(super) turn: Option<&'a Turn>,
+    pub(super) earlier: &'a Earlier,
     /// It is added if the lock is held when the wait is over.
     pub(super) last_wait: Option<Duration>,
     pub(super) exec: Pid,
@@ -50,6 +52,14 @@ impl Request<'_> {
     }
 
     async fn acquire(&self, messages: &mut Messages) -> Result<Guard, Unacquired> {
+        let mut wait = self.args.wait;
+        if let Some(untried) = self.earlier.untried(self.args) {
+            let started = Instant::now();
+            match self.acquire_untried(&untried, messages).await {
+                Err(Unacquired::Refused(_)) => wait = rest_of(wait, started),
+                acquired => return acquired,
+            }
+        }
         // Inside another exec, a first try without a wait shows whether the enclosing exec blocks this one.
         if !mark::enclosing_fences().is_empty() {
             let tried = attempt(self.lock(self.labels()), messages, pending()).await;
@@ -58,7 +68,7 @@ impl Request<'_> {
                 return Err(Unacquired::Nested(name));
             }
         }
-        match (self.wait_for_lock(messages).await, self.last_wait) {
+        match (self.wait_for_lock(wait, messages).await, self.last_wait) {
             (Err(Unacquired::Refused(NotAcquired::Held(lock))), Some(wait)) if !lock.is_done => {
                 attempt(self.lock(self.labels()).wait(wait), messages, pending()).await
             }
@@ -66,9 +76,22 @@ impl Request<'_> {
         }
     }
 
-    async fn wait_for_lock(&self, messages: &mut Messages) -> Result<Guard, Unacquired> {
+    /// Asks only for a part of the pool. A first try without a wait shows whether all of that part is paused.
+    async fn acquire_untried(&self, untried: &Untried<'_>, messages: &mut Messages) -> Result<Guard, Unacquired> {
+        let mut args = self.args.clone();
+        args.terms.keep_first(untried.names.len());
+        let lock = || Request { args: &args, ..*self }.lock(self.labels());
+        match attempt(lock(), messages, pending()).await {
+            Err(Unacquired::Refused(NotAcquired::Held(busy))) if busy.paused.is_none() => {
+                attempt(lock().wait(untried.wait), messages, pending()).await
+            }
+            tried => tried,
+        }
+    }
+
+    async fn wait_for_lock(&self, wait: Wait, messages: &mut Messages) -> Result<Guard, Unacquired> {
         let (args, started) = (self.args, Instant::now());
-        let wait = self.turn.map_or(args.wait, |turn| turn.wait(args.wait));
+        let wait = self.turn.map_or(wait, |turn| turn.wait(wait));
         if wait.length() != Some(Duration::ZERO) && (args.repeat || self.turn.is_some()) {
             let is_standby = Cell::new(true);
             let no_standby = async {
@@ -81,12 +104,12 @@ impl Request<'_> {
                 acquired => return acquired,
             }
         }
-        let left = if let Wait::UpTo(length) = wait { length.saturating_sub(started.elapsed()).into() } else { wait };
-        attempt(self.lock(self.labels()).wait(left), messages, pending()).await
+        attempt(self.lock(self.labels()).wait(rest_of(wait, started)), messages, pending()).await
     }
 
     fn labels(&self) -> Labels {
-        hints::with_mark(labels::of_the_command(&self.args.command, self.args.labels.clone()), Some(self.exec))
+        let labels = labels::of_the_command(&self.args.command, self.args.labels.clone());
+        hints::with_sequence(hints::with_mark(labels, Some(self.exec)), self.args.terms.sequence)
     }
 
     fn lock(&self, labels: Labels) -> Lock {
@@ -96,6 +119,10 @@ impl Request<'_> {
         let lock = if let Some(turn) = self.turn { turn.apply_to(args, lock) } else { lock };
         labels.into_iter().fold(lock, |lock, (key, value)| lock.label(key, value))
     }
+}
+
+fn rest_of(wait: Wait, started: Instant) -> Wait {
+    if let Wait::UpTo(length) = wait { length.saturating_sub(started.elapsed()).into() } else { wait }
 }
 
 /// Takes the lock, unless exec or `withdrawn` ends first. Either counts as the end of exec.

@@ -2,19 +2,23 @@
 
 use std::env;
 use std::ffi::OsString;
+use std::os::fd::RawFd;
+use std::path::Path;
 use std::time::Duration;
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueHint};
 use lockstead_client::Wait;
 use nix::sys::signal::Signal;
+use rustix::fs::{Access, access};
 
 use super::daemons;
+use super::retry::Earlier;
 use super::rewind::Bookmark;
 use super::schedule::Turn;
 use crate::holders::labels;
 use crate::options::{Backend, BackendArgs, FileArgs, TermsArgs, duration};
-use crate::output::{Failure, quoted, say};
+use crate::output::{Exit, Failure, quoted, say};
 
 pub(crate) const AFTER_HELP: &str = "\
 The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
@@ -40,8 +44,9 @@ Exit codes, in addition to the command's own:
   124  the command was stopped at --max-time
   126  the command can't be run
   127  there is no such command
-  128+n  signal n ended it
+  128+n  signal n ended it";
 
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   lockstead exec deploy/web -- ./deploy.sh
   lockstead exec deploy/web --sequence 1042 --wait 1h -- ./deploy.sh
@@ -54,9 +59,14 @@ Examples:
   lockstead exec --file build.lock --wait 10m -- ./build.sh      # as flock(1)
   lockstead exec --any-of gpu/0,gpu/1 -- sh -c './train \"$LOCKSTEAD_NAME\"'";
 
+const END: &str = "End of the job";
+const FURTHER_RUNS: &str = "Further runs";
+const SCHEDULES: &str = "Schedules";
+
 #[derive(Args, Clone, Debug)]
 #[command(
-    override_usage = "lockstead exec [OPTIONS] <NAME> <CMD>...\n       lockstead exec [OPTIONS] --any-of <NAMES> -- <CMD>..."
+    override_usage = "lockstead exec [OPTIONS] <NAME> <CMD>...\n       lockstead exec [OPTIONS] --any-of <NAMES> -- <CMD>...",
+    help_template = "{about}\n\n{before-help}{usage-heading} {usage}\n\n{all-args}{after-help}"
 )]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct ExecArgs {
@@ -81,66 +91,80 @@ pub(crate) struct ExecArgs {
     /// If the lock is lost or --max-time is over, the command gets SIGTERM, and SIGKILL after this time. At most a sixth of --ttl
     /// [default: a sixth of --ttl, up to 5s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    #[arg(help_heading = END)]
     pub(super) grace: Option<Duration>,
     /// Stop the command after this time. The processes that it started are stopped too, and the lock stays held until
     /// all are gone.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit)]
+    #[arg(help_heading = END)]
     pub(super) max_time: Option<Duration>,
     /// If the command fails, release the lock, take it again and run the command again, up to this many times. The pause
     /// before the first retry is 1s, and doubles up to 5m. With --schedule, each retry is for the same period. A file on
     /// stdin is rewound for each run. A command that has read from a pipe is not retried.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=1_000))]
+    #[arg(help_heading = FURTHER_RUNS)]
     pub(super) retries: u16,
     /// When the command has ended, wait this long for the processes that it started, or `forever`. The lock stays held.
     /// What is left then is stopped; under a file lock it goes on and keeps the lock [default: 30s; 0 for a finished
     /// command under a file lock].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait)]
+    #[arg(help_heading = END)]
     pub(super) drain: Option<Wait>,
     /// Let a daemon of this name live on, such as adb's server, if the command starts one. It is neither awaited nor
     /// stopped, and doesn't keep the lock. Repeat the option for further names.
     #[arg(long, value_name = "NAME", value_parser = daemons::parse_name)]
+    #[arg(help_heading = END)]
     pub(super) leave: Vec<String>,
     /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. When the command ends, the lock is
     /// free at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
+    #[arg(help_heading = END)]
     pub(super) delay: Duration,
     /// Succeed at most once per period of this schedule. It is a cron expression such as '0 3 * * *', and the command
     /// runs on whichever machine comes first. If it fails, another machine can run it. A sixth field in front is the
     /// second. Start exec from cron with the same expression, or add --repeat.
     #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also", "any_of", "sequence"])]
+    #[arg(help_heading = SCHEDULES)]
     pub(super) schedule: Option<String>,
     /// The time zone of --schedule, such as Europe/Berlin [default: this machine's].
     #[arg(long, value_name = "ZONE", requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
+    #[arg(help_heading = SCHEDULES)]
     pub(super) zone: Option<String>,
     /// With --schedule and --repeat, start with the present period instead of the next one. Without --repeat, don't warn
     /// that exec was started late in a period that is done.
     #[arg(long, requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
+    #[arg(help_heading = SCHEDULES)]
     pub(super) catch_up: bool,
     /// With --schedule, don't start the command, or a retry, if its period began longer ago than this.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit, requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
+    #[arg(help_heading = SCHEDULES)]
     pub(super) start_within: Option<Duration>,
     /// With --schedule: this job is overdue if a period began this long ago and has not succeeded. The job keeps this
     /// setting until it is given another.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after, requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
+    #[arg(help_heading = SCHEDULES)]
     pub(super) overdue_after: Option<Duration>,
     /// Run the command no more often than this: if it succeeds, keep the lock until this long after it was taken, and for
     /// the rest of --ttl at least. This ignores the calendar, so a run by hand or an outage shifts or drops later runs, and it
     /// lasts a day at most by default. For a cron job, use --schedule.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits", "any_of"])]
+    #[arg(help_heading = FURTHER_RUNS)]
     pub(super) keep: Option<Duration>,
     /// Exit with 0 instead of 75 if the lock is held. This is for a cron job on several machines. It doesn't hide a
     /// paused lock. With --sequence, it applies only if a higher number has run. With --schedule, it
     /// applies only if the period is done, the job is paused, or the holder runs this period or a later one.
     #[arg(long)]
     pub(super) skip_ok: bool,
-    /// Print nothing if somebody else has the lock, or has done the job, and don't say when --repeat runs first. Signs of a mistake in --schedule are still printed.
+    /// Print nothing if somebody else has the lock, or has done the job, and don't say when --repeat runs first. Signs of a
+    /// mistake, such as a wrong --schedule or a daemon that keeps a file lock, are still printed.
     #[arg(long)]
     pub(super) quiet: bool,
     /// Start again when the command ends or the lock is lost. Use it with `--wait forever`: without that, exec ends as
     /// soon as somebody else has the lock. With --schedule: try each period once when it begins, and wait for the lock
     /// until the next one, or for --wait if that is above 0 and shorter.
     #[arg(long)]
+    #[arg(help_heading = FURTHER_RUNS)]
     pub(super) repeat: bool,
     /// Add a label for others to see, as in why=report. The host, user, process and program are added automatically.
     /// With --file, the labels `owner_id`, `owner_kind` and `op_id` set the owner's id, kind and operation.
@@ -148,7 +172,7 @@ pub(crate) struct ExecArgs {
     pub(super) labels: Vec<(String, String)>,
     #[command(flatten)]
     file: FileArgs,
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = "Kinds of lock")]
     pub(super) terms: TermsArgs,
     #[command(flatten)]
     pub(super) backend: BackendArgs,
@@ -194,6 +218,24 @@ impl ExecArgs {
         }
     }
 
+    /// Refuses `exec build --file x.lock -- make` before it creates a file named `build`, if `x.lock` is no program.
+    pub(super) fn check_use_of_file(&self) -> Result<(), Failure> {
+        let words: Vec<_> = env::args_os().take_while(|word| word != "--").collect();
+        let [.., option, program] = &words[..] else { return Ok(()) };
+        if option != "--file" || *program != self.command[0] || self.command.get(1).is_none_or(|word| word != "--") {
+            return Ok(());
+        }
+        let Some(search_path) = env::var_os("PATH") else { return Ok(()) };
+        let mut places = env::split_paths(&search_path).map(|it| it.join(program)).chain([program.into()]);
+        if places.any(|place| access(place, Access::EXEC_OK).is_ok()) {
+            return Ok(());
+        }
+        let program = program.to_string_lossy();
+        let code = if program.contains('/') && Path::new(&*program).exists() { 126 } else { 127 };
+        let advice = format!("--file takes no value: to lock that file, leave {} out", quoted(&self.name));
+        Err(Failure::new(Exit::Command(code), format!("can't run {}. {advice}", quoted(&program))))
+    }
+
     /// Warns if the lock's name comes after `--`, which only a name with a leading dash needs. If `$LOCK` is empty, `exec
     /// $LOCK -- sh job.sh` takes a lock named `sh`.
     pub(super) fn warn_if_the_name_is_missing(&self) {
@@ -215,9 +257,11 @@ pub(crate) struct ExecHoldArgs {
     /// With --schedule: the period to ask for, in JSON.
     #[arg(long, value_parser = Turn::parse)]
     pub(super) turn: Option<Turn>,
-    /// The locks on which the command has failed, in that order.
+    #[command(flatten)]
+    pub(super) earlier: Earlier,
+    /// The descriptors of a file lock that this process has inherited.
     #[arg(long)]
-    pub(super) failed_on: Vec<String>,
+    pub(super) locked_file: Vec<RawFd>,
     /// An earlier holder is still releasing its lock.
     #[arg(long)]
     pub(super) follows_release: bool,

@@ -31,7 +31,12 @@ pub(super) async fn prepare(
     command.args(mask.iter().map(|signal| format!("--blocked={signal}"))).arg("--").args(&args.command);
     // The command does not get the lock token. CI jobs print their environment, and a command that takes another lock
     // would use the wrong token.
-    command.env("LOCKSTEAD_FENCE", lock.fence.to_string()).env("LOCKSTEAD_NAME", &lock.name);
+    command.env("LOCKSTEAD_NAME", &lock.name);
+    match lock.fence {
+        // The fencing token of an enclosing exec must not pass for that of this lock.
+        0 => command.env_remove("LOCKSTEAD_FENCE"),
+        fence => command.env("LOCKSTEAD_FENCE", fence.to_string()),
+    };
     command.envs(lock.period.map(|period| ("LOCKSTEAD_PERIOD", period_text(period))));
     command.env(mark::VARIABLE, mark::for_job(lock.fence)).process_group(0);
     let (started, _) = children

@@ -3,6 +3,9 @@
 //! A process is a daemon if it has such a name and leads a session. So with `--leave adb`, adb's server is one, and an
 //! `adb install` is not. For `--leave` it is also enough that its parent has ended. For an agent it is not, because
 //! `ssh-agent COMMAND &` has the agent's name until it becomes the command.
+//!
+//! GnuPG's daemons and SSH's control master serve all programs of their user, whichever job has started them. So they
+//! are left alone. Only those who are told its socket use an `ssh-agent`, so that ends with its job.
 
 use std::collections::HashSet;
 
@@ -12,15 +15,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::system::processes::{Process, descendants};
 
-/// Programs that GnuPG and SSH leave running to keep keys and connections.
-const AGENTS: [&str; 6] = ["gpg-agent", "dirmngr", "keyboxd", "scdaemon", "tpm2daemon", "ssh-agent"];
+const OF_GNUPG: [&str; 5] = ["gpg-agent", "dirmngr", "keyboxd", "scdaemon", "tpm2daemon"];
 
 /// The processes of a job. A daemon's descendants go with it.
 pub(super) struct Sorted {
     pub(super) work: Vec<Process>,
-    /// They are stopped whenever the work would be.
+    /// SSH's agents, which are stopped whenever the work would be.
     pub(super) agents: Vec<Process>,
-    /// Those of `--leave`, which live on.
+    /// The shared daemons and those of `--leave`, which live on.
     pub(super) left: Vec<Process>,
 }
 
@@ -33,13 +35,27 @@ pub(super) struct Leftovers {
 }
 
 impl Sorted {
-    /// `command` is never a daemon.
-    pub(super) fn new(mut work: Vec<Process>, command: Option<Pid>, may_be_left: impl Fn(&Process) -> bool) -> Self {
+    /// `command` is never a daemon. `leave` has the names of `--leave`. Such a process, and the proxy of a control master,
+    /// is one only if it `is_left_on_purpose`.
+    pub(super) fn new(
+        mut work: Vec<Process>,
+        command: Option<Pid>,
+        leave: &[String],
+        is_left_on_purpose: impl Fn(&Process) -> bool,
+    ) -> Self {
         let ids: HashSet<Pid> = work.iter().map(|process| process.id).collect();
         let is_orphan = |process: &Process| process.parent.is_none_or(|parent| !ids.contains(&parent));
-        let left = take_daemons(&mut work, command, |it| may_be_left(it) && (leads_session(it) || is_orphan(it)));
-        let agents =
-            take_daemons(&mut work, command, |it| AGENTS.iter().any(|name| it.is_named(name)) && leads_session(it));
+        let mut left = take_daemons(&mut work, command, is_shared);
+        // The `ssh` that has started a master has also started its ProxyJump or ProxyCommand, which is its connection.
+        let is_proxy =
+            |it: &Process| left.iter().any(|master| is_detached_master(master) && it.is_coprocess_of(master));
+        let further = take_daemons(&mut work, command, |it| {
+            (leave.iter().any(|name| it.is_named(name)) || is_proxy(it))
+                && (leads_session(it) || is_orphan(it))
+                && is_left_on_purpose(it)
+        });
+        left.extend(further);
+        let agents = take_daemons(&mut work, command, |it| it.is_named("ssh-agent") && leads_session(it));
         Self { work, agents, left }
     }
 
@@ -55,13 +71,25 @@ impl Sorted {
         let id = |process: &Process| process.id.as_raw_pid();
         Leftovers {
             work: self.work.iter().map(id).collect(),
-            daemons: self.agents.iter().chain(&self.left).map(id).collect(),
+            // A master closes the descriptors that it inherits, so it is no reason to unlock them.
+            daemons: self.agents.iter().chain(&self.left).filter(|it| !is_detached_master(it)).map(id).collect(),
         }
     }
 
     pub(super) fn into_stoppable(self) -> Vec<Process> {
         [self.work, self.agents].concat()
     }
+}
+
+fn is_shared(process: &Process) -> bool {
+    OF_GNUPG.iter().any(|name| process.is_named(name)) && leads_session(process) || is_detached_master(process)
+}
+
+/// A master gets the title `ssh: PATH [mux]` when `ControlPersist` detaches it, and `ssh: [stopped mux]` at `ssh -O stop`.
+pub(super) fn is_detached_master(process: &Process) -> bool {
+    process.is_named("ssh")
+        && leads_session(process)
+        && process.title().strip_prefix("ssh: ").is_some_and(|it| it.trim_end().ends_with("mux]"))
 }
 
 fn leads_session(process: &Process) -> bool {

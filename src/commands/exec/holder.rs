@@ -1,6 +1,5 @@
 //! The process that holds the lock for exec, and stops the command if exec can't.
 
-use std::path::Path;
 use std::time::Duration;
 
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody, LockMode};
@@ -10,17 +9,16 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::acquire::{Request, Unacquired};
 use super::args::{ExecArgs, ExecHoldArgs};
-use super::daemons::Leftovers;
 use super::in_the_way;
 use super::job::Job;
 use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::times::Times;
-use super::{lingering, on_file, refusal};
+use super::{file_holder, lingering, refusal};
 use crate::holders::{labels, loss};
 use crate::options::{Backend, client};
 use crate::output::{Exit, Failure, Reader, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
-use crate::system::{Signals, further_descriptors, mark, platform};
+use crate::system::{Signals, mark, platform};
 
 /// The interval at which the holder checks for a renewal while exec waits for one.
 const POLL: Duration = Duration::from_millis(20);
@@ -30,18 +28,17 @@ const LAST_CALL_TIME_MAX: Duration = Duration::from_secs(2);
 pub(super) const GIVE_UP_TIME_MAX: Duration = Duration::from_secs(6);
 
 /// Holds the lock until exec says that the job has ended. The signals that are meant for exec stay blocked here.
-pub(crate) fn run(
-    ExecHoldArgs { turn, failed_on, follows_release, exec: args }: &ExecHoldArgs,
-) -> Result<Exit, Failure> {
+pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
+    let ExecHoldArgs { turn, earlier, follows_release, locked_file, exec: args } = hold_args;
     // In its own session, the holder gets no signals from the terminal, and is not stopped for writing to it.
     let _leads_already = setsid();
     platform::set_own_name(mark::HOLDER_NAME);
-    let args = &args.clone().with_name_of_pool()?.preferring_others(failed_on);
+    let args = &args.clone().with_name_of_pool()?.preferring_others(&earlier.failed_on);
     let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
     let backend = args.resolve_backend()?;
-    if let Backend::Files(files) = &backend {
-        close_descriptors_outside(args.terms.names(&args.name).into_iter().map(|name| files.directory_of(name)));
+    if let Backend::Files(_) = &backend {
+        file_holder::close_other_descriptors(locked_file);
     }
     logging::start_for_a_client();
     on_this_thread(async move {
@@ -49,18 +46,26 @@ pub(crate) fn run(
         let mut messages = Messages::of_standard_streams()
             .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
         let Backend::Cluster(nodes) = backend else {
-            hold_file(&mut messages, times, exec, &args.leave).await;
+            file_holder::hold(hold_args, &mut messages, times, exec).await;
             return Ok(Exit::Done);
         };
         let client = client(&nodes)?;
         let last_wait = follows_release.then_some(lingering::RELEASE_TIME_MAX);
-        let request = Request { args, turn: turn.as_ref(), last_wait, exec, client: &client };
+        let request = Request { args, turn: turn.as_ref(), earlier, last_wait, exec, client: &client };
         let guard = match request.send(&mut messages).await {
             Ok(guard) => guard,
             Err(Unacquired::ExecHasEnded) => return Ok(Exit::Done),
             Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
             Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error),
         };
+        let checked = tokio::select! {
+            biased;
+            checked = earlier.check_no_rollback(args, &client) => checked.map_err(Failure::report),
+            _exec_has_ended = messages.receive::<ExecMessage>() => Err(Exit::Done),
+        };
+        if let Err(exit) = checked {
+            return released(&args.name, guard.release().await).map(|_| exit);
+        }
         messages.send(&held(&guard, guard.lease())).await;
         let (name, fence) = (guard.name().to_owned(), guard.fence());
         let order = hold(&mut messages, &guard, times, exec, &args.leave).await;
@@ -76,39 +81,6 @@ pub(crate) fn run(
         }
         Ok(exit)
     })
-}
-
-/// The holder of a file lock may outlive exec, and must not keep the caller's pipes and other locks open then. This runs
-/// before the process opens anything itself.
-fn close_descriptors_outside<'a>(directories: impl Iterator<Item = &'a Path>) {
-    let Ok(directories) = directories.map(Path::canonicalize).collect::<Result<Vec<_>, _>>() else { return };
-    for descriptor in further_descriptors() {
-        if directories.iter().all(|directory| platform::is_outside(descriptor, directory)) {
-            let _closed = nix::unistd::close(descriptor);
-        }
-    }
-}
-
-/// This process has inherited the locked files, so it holds the lock for as long as it runs, also for processes of the
-/// job that have closed them.
-async fn hold_file(messages: &mut Messages, times: Times, exec: Pid, leave: &[String]) {
-    messages.send(&HolderMessage::Ready).await;
-    let Some(ExecMessage::Started { group, fence, locked_files }) = messages.receive().await else { return };
-    let mut job = Job::of_other_exec(exec, Pid::from_raw(group), fence, leave);
-    let mut leftovers = match messages.receive().await {
-        Some(ExecMessage::Linger(leftovers)) => {
-            job.command_has_finished();
-            leftovers
-        }
-        Some(_) => return,
-        None => {
-            job.stop(times, None).await;
-            Leftovers::default()
-        }
-    };
-    job.until_gone().await;
-    leftovers.daemons.extend(job.processes().ids().daemons);
-    on_file::unlock_for_daemons(&locked_files, &leftovers, exec);
 }
 
 fn held(guard: &Guard, lease: Lease) -> HolderMessage {
@@ -127,7 +99,7 @@ async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid, d
             biased;
             message = messages.receive() => match message {
                 Some(ExecMessage::GetLease) => (is_asked, is_started) = (true, true),
-                Some(ExecMessage::Started { group, fence, .. }) => {
+                Some(ExecMessage::Started { group, fence }) => {
                     job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence, daemons));
                 }
                 Some(message) => return message,

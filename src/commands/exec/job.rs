@@ -17,7 +17,7 @@ use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, tes
 use tokio::time::{sleep, timeout};
 
 use super::children::{Children, Started};
-use super::daemons::Sorted;
+use super::daemons::{Sorted, is_detached_master};
 use super::times::Times;
 use crate::output::say;
 use crate::system::mark::{self, HOLDER_NAME};
@@ -167,11 +167,13 @@ impl<'a> Job<'a> {
             self.is_in_group(process)
                 || children.contains(&process.id)
                 || self.family.is_none() && mark::is_of_job(process.id, self.exec, self.fence) == Some(true)
+                // A master's title has overwritten its mark. It is never stopped, but its proxy has to be recognised.
+                || self.family.is_none() && is_detached_master(process)
         });
         let roots: HashSet<Pid> = roots.map(|process| process.id).collect();
         let below = descendants(&all, &roots);
         all.retain(|process| !process.is_zombie && (roots.contains(&process.id) || below.contains(&process.id)));
-        Sorted::new(all, self.group, |process| self.may_leave(process))
+        Sorted::new(all, self.group, self.leave, |process| self.is_left_on_purpose(process))
     }
 
     /// Notes that the command has exited by itself, so that it has left its background steps on purpose.
@@ -180,9 +182,8 @@ impl<'a> Job<'a> {
     }
 
     /// A step whose parent was ended by a signal is an orphan too, but it is still work.
-    fn may_leave(&self, process: &Process) -> bool {
-        self.leave.iter().any(|name| process.is_named(name))
-            && (self.is_command_finished || !self.is_in_group(process))
+    fn is_left_on_purpose(&self, process: &Process) -> bool {
+        (self.is_command_finished || !self.is_in_group(process))
             && !self.terminated.as_ref().is_some_and(|terminated| terminated.contains(&process.id))
     }
 
@@ -210,9 +211,9 @@ impl<'a> Job<'a> {
         self.terminated = Some(terminated);
     }
 
-    /// Whether the group has to be signalled. That is spared only to a daemon of `--leave` that has it to itself.
+    /// Whether the group has to be signalled. That is spared only to daemons that have it to themselves.
     fn has_work_in_group(&self) -> bool {
-        self.leave.is_empty() || self.family.is_none() || !self.has_only_daemons()
+        self.family.is_none() || !self.has_only_daemons()
     }
 
     fn is_in_group(&self, process: &Process) -> bool {

@@ -3,22 +3,26 @@
 use std::future::pending;
 use std::io;
 use std::ops::ControlFlow;
-use std::pin::pin;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 use std::time::{Duration, SystemTime};
 
 use lockstead_client::Lease;
-use rustix::process::Pid;
+use rustix::process::{Pid, Signal};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::args::ExecArgs;
 use super::children::{Children, Started, this_program};
+use super::git_hint::{self, NewFiles};
 use super::lingering::Lingering;
 use super::messages::{ExecMessage, HolderMessage, Messages};
 use super::on_file::HeldFile;
+use super::retry::Earlier;
 use super::schedule::Turn;
 use super::times::Times;
-use crate::options::{Backend, move_behind_command};
+use super::{file_holder, file_wait};
+use crate::options::{Backend, Files, move_behind_command};
 use crate::output::{Exit, Failure};
 
 /// The holder has at least this long to answer, even if the lease seems to be over: exec may have been stopped alone.
@@ -30,6 +34,7 @@ const WITHDRAW_TIME_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Lock {
     /// Of a pool, this is the lock that was granted.
     pub(super) name: String,
+    /// 0 for a file lock without a fencing token.
     pub(super) fence: u64,
     /// The start of the period of a scheduled job.
     pub(super) period: Option<SystemTime>,
@@ -52,40 +57,21 @@ struct KnownLease {
 }
 
 impl Lock {
-    /// Takes the lock. Breaks with an exit code if it is refused, or if `interrupted` ends first. Of a pool, the
-    /// locks in `failed_on` are the last choice.
+    /// Takes the lock. Breaks with an exit code if it is refused, or if `interrupted` ends first.
     pub(super) async fn take(
         args: &ExecArgs,
         turn: Option<&Turn>,
-        (failed_on, lingering): (&[String], &Lingering),
+        (earlier, lingering): (&Earlier, &Lingering),
         times: Times,
         children: &Children,
         interrupted: impl Future<Output = Exit>,
     ) -> Result<ControlFlow<Exit, Self>, Failure> {
-        let mut interrupted = pin!(interrupted);
         if let Backend::Files(files) = args.resolve_backend()? {
-            let args = &args.clone().preferring_others(failed_on);
-            let file = tokio::select! {
-                taken = HeldFile::take(args, &files) => taken?,
-                exit = &mut interrupted => ControlFlow::Break(exit),
-            };
-            let file = match file {
-                ControlFlow::Continue(file) => file,
-                ControlFlow::Break(exit) => return Ok(ControlFlow::Break(exit)),
-            };
-            // This holder may outlive exec, and must not keep the caller's pipe open then.
-            let (holder, mut messages) = start_holder(children, Vec::new(), Stdio::null())?;
-            // Wait until the holder has set its process name. An enclosing exec recognises this exec by that name, and
-            // would otherwise signal the command itself.
-            tokio::select! {
-                _ready_or_gone = messages.receive::<HolderMessage>() => {}
-                exit = interrupted => return Ok(ControlFlow::Break(exit)),
-            }
-            let (name, fence, kind) = (file.name.clone(), file.fence(), Kind::File(file));
-            return Ok(ControlFlow::Continue(Self { name, fence, period: None, holder, messages, kind }));
+            let args = &args.clone().preferring_others(&earlier.failed_on);
+            return Self::take_file(args, &files, earlier, children, interrupted).await;
         }
         let mut options = Vec::from_iter(turn.map(|turn| format!("--turn={}", serde_json::json!(turn))));
-        options.extend(failed_on.iter().map(|name| format!("--failed-on={name}")));
+        options.extend(earlier.as_options());
         options.extend(lingering.has_holder().then(|| "--follows-release".to_owned()));
         let (holder, mut messages) = start_holder(children, options, Stdio::inherit())?;
         let message = tokio::select! {
@@ -110,6 +96,49 @@ impl Lock {
         }
     }
 
+    async fn take_file(
+        args: &ExecArgs,
+        files: &Files,
+        earlier: &Earlier,
+        children: &Children,
+        interrupted: impl Future<Output = Exit>,
+    ) -> Result<ControlFlow<Exit, Self>, Failure> {
+        let new_files: Vec<_> = args.terms.names(&args.name).iter().filter_map(|it| NewFiles::of(files, it)).collect();
+        let may_wait = args.wait.length() != Some(Duration::ZERO);
+        let mut early = may_wait.then(|| start_early_holder(children)).flatten();
+        let taking = async {
+            let taken = file_wait::take(args, files, earlier).await?;
+            git_hint::say_what_to_ignore(&new_files, children).await;
+            let file = match taken {
+                ControlFlow::Continue(file) => file,
+                ControlFlow::Break(exit) => return Ok(ControlFlow::Break(exit)),
+            };
+            let descriptors = file.descriptors();
+            let options = descriptors.iter().map(|it| format!("--locked-file={}", it.as_raw_fd())).collect();
+            let (holder, mut messages) =
+                match early.take_if(|(_, socket)| file_holder::send_files(socket, &descriptors)) {
+                    Some((started, _)) => started,
+                    // This holder may outlive exec, and must not keep the caller's pipe open then.
+                    None => start_holder(children, options, Stdio::null())?,
+                };
+            // Wait until the holder has set its process name. An enclosing exec recognises this exec by that name, and
+            // would otherwise signal the command itself.
+            let _ready_or_gone = messages.receive::<HolderMessage>().await;
+            let name = file.name.clone();
+            let fence = file.fence();
+            Ok(ControlFlow::Continue(Self { name, fence, period: None, holder, messages, kind: Kind::File(file) }))
+        };
+        let taken = tokio::select! {
+            taken = taking => taken,
+            exit = interrupted => Ok(ControlFlow::Break(exit)),
+        };
+        if let Some(((unused, _), _)) = early {
+            unused.send(Signal::KILL);
+            children.end_within(&unused, WITHDRAW_TIME_MAX).await;
+        }
+        taken
+    }
+
     /// `None` for a file lock, which does not expire.
     pub(super) fn lease(&self) -> Option<Lease> {
         match &self.kind {
@@ -124,8 +153,7 @@ impl Lock {
 
     /// Tells the holder which process group the command will have.
     pub(super) async fn announce_start(&mut self, group: Pid) {
-        let locked_files = if let Kind::File(file) = &self.kind { file.descriptors() } else { Vec::new() };
-        self.tell_holder(&ExecMessage::Started { group: group.as_raw_pid(), fence: self.fence, locked_files }).await;
+        self.tell_holder(&ExecMessage::Started { group: group.as_raw_pid(), fence: self.fence }).await;
     }
 
     /// Frees a file lock before exec and the job's daemons have ended.
@@ -202,6 +230,12 @@ impl KnownLease {
         self.lease.until_left(self.times.grace + self.times.reserve).await;
         sleep_until(asked + ANSWER_TIME_MIN).await;
     }
+}
+
+/// Starts the holder of a file lock that exec doesn't have yet. The socket is for the locked files.
+fn start_early_holder(children: &Children) -> Option<((Started, Messages), UnixStream)> {
+    let (socket, of_holder) = UnixStream::pair().ok()?;
+    Some((start_holder(children, Vec::new(), OwnedFd::from(of_holder).into()).ok()?, socket))
 }
 
 fn start_holder(children: &Children, options: Vec<String>, stderr: Stdio) -> Result<(Started, Messages), Failure> {

@@ -1,7 +1,7 @@
 //! The messages between exec and the holder of its lock. Each is a line of JSON, sent through a pipe.
 
 use std::io;
-use std::os::fd::{AsFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::time::SystemTime;
 
 use lockstead_client::Lease;
@@ -30,8 +30,8 @@ pub(super) enum HolderMessage {
 pub(super) enum ExecMessage {
     /// Send the lease once most of it is left. The first time, exec is about to start the command.
     GetLease,
-    /// The command is about to start, in this process group. A file lock is on these descriptors.
-    Started { group: i32, fence: u64, locked_files: Vec<RawFd> },
+    /// The command is about to start, in this process group.
+    Started { group: i32, fence: u64 },
     /// The grant came too late for the command to start: release the lock.
     Unused,
     /// The command has left processes behind: hold the file lock until they have ended.

@@ -3,7 +3,7 @@
 //! Three processes take part. If any one of them dies or hangs, the others stop the job before its lock expires:
 //! - *exec* ([`supervisor`]) starts the command, passes signals on, and stops the job if the lock is lost. It calls no
 //!   node while a command runs. `supervisor/tries.rs` decides when it starts one.
-//! - *the holder* ([`holder`]) keeps the lock. If exec dies, it stops the job.
+//! - *the holder* ([`holder`], [`file_holder`]) keeps the lock. If exec dies, it stops the job.
 //! - *the command* runs in a process group of its own. If exec dies, the kernel kills it. Together with all that it
 //!   starts, it is *the job* ([`job`]).
 //!
@@ -23,7 +23,10 @@ mod children;
 mod command;
 mod daemons;
 mod declare;
+mod file_holder;
 mod file_owner;
+mod file_wait;
+mod git_hint;
 mod holder;
 mod in_the_way;
 mod inputs;
@@ -34,6 +37,7 @@ mod messages;
 mod on_file;
 mod refusal;
 mod relay;
+mod retry;
 mod rewind;
 mod schedule;
 mod supervisor;
@@ -52,7 +56,7 @@ use schedule::Schedule;
 use supervisor::Supervisor;
 use times::Times;
 
-pub(crate) use args::{AFTER_HELP, ExecArgs, ExecHoldArgs, ExecRunArgs};
+pub(crate) use args::{AFTER_HELP, EXAMPLES, ExecArgs, ExecHoldArgs, ExecRunArgs};
 pub(crate) use command::become_command;
 pub(crate) use holder::run as hold;
 pub(crate) use relay::run as relay;
@@ -65,6 +69,7 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let args = &args.clone().with_name_of_pool()?;
     args.warn_if_the_name_is_missing();
     args.warn_if_the_schedule_is_missing();
+    args.check_use_of_file()?;
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;
     if args.keep.is_some_and(|keep| keep < KEEP_MIN) {

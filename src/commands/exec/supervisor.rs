@@ -24,6 +24,7 @@ use super::lingering::Lingering;
 use super::lock::Lock;
 use super::messages::ExecMessage;
 use super::relay::Relay;
+use super::retry::Earlier;
 use super::schedule::Turn;
 use super::terminal::{Terminal, suspend};
 use super::times::Times;
@@ -68,8 +69,6 @@ struct Ran {
     exit: Exit,
     /// Whether it has failed so that a retry makes sense, and one is left.
     wants_retry: bool,
-    /// The lock that it had.
-    name: String,
 }
 
 impl Run<'_> {
@@ -97,11 +96,7 @@ impl<'a> Supervisor<'a> {
     }
 
     /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
-    async fn take_lock(
-        &mut self,
-        turn: Option<&Turn>,
-        failed_on: &[String],
-    ) -> Result<ControlFlow<Exit, Lock>, Failure> {
+    async fn take_lock(&mut self, turn: Option<&Turn>, earlier: &Earlier) -> Result<ControlFlow<Exit, Lock>, Failure> {
         let (mut is_retry, lingering) = (false, Rc::clone(&self.lingering));
         let too_late =
             |why| ControlFlow::Break(Failure::new(Exit::Busy, format!("the command is not started: {why}")).report());
@@ -110,7 +105,7 @@ impl<'a> Supervisor<'a> {
             let mut lock = match Lock::take(
                 self.args,
                 turn,
-                (failed_on, &lingering),
+                (earlier, &lingering),
                 self.times,
                 self.children,
                 self.until_interrupted(),
@@ -155,22 +150,26 @@ impl<'a> Supervisor<'a> {
         let Ok(mut exit) = end else {
             say(&format!("the lock {} was lost, so the command was stopped", quoted(&name)));
             self.dismiss_holder(&mut run.lock, ExecMessage::GiveUp).await;
+            if run.job.processes().has_daemons() {
+                // Earlier waiters still wait for the removed files.
+                run.lock.unlock_file();
+            }
             // An operator may have broken the lock, and then wants the job to stop.
-            return Ok(Ran { exit: Exit::Lost, wants_retry: false, name });
+            return Ok(Ran { exit: Exit::Lost, wants_retry: false });
         };
         if let Some(why) = self.inputs.flaw_of_run(run.lock.period).filter(|_| exit.code() == 0) {
             exit = Failure::usage(format!("the run counts as failed: {why}")).report();
         }
         if run.lock.is_file() && !run.job.is_gone() {
             run.lock.tell_holder(&ExecMessage::Linger(run.job.processes().ids())).await;
-            return Ok(Ran { exit, wants_retry: false, name });
+            return Ok(Ran { exit, wants_retry: false });
         }
         let (exit, was_held) = self.end_hold(&mut run.lock, exit).await;
         let wants_retry = run.wants_retry() && was_held && self.interruption.is_none();
         if wants_retry || run.job.processes().has_daemons() {
             run.lock.unlock_file();
         }
-        Ok(Ran { exit, wants_retry, name })
+        Ok(Ran { exit, wants_retry })
     }
 
     /// Waits until the job is gone or may be left running, and stops it if necessary.

@@ -1,5 +1,6 @@
 //! `lockstead job`: the records of scheduled jobs.
 
+mod paused_locks;
 mod terminal;
 
 use std::time::Duration;
@@ -158,7 +159,11 @@ pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
         JobCommand::Resume(ResumeArgs { name, api }) => {
             block_on(set(&name, &api, async |client| client.resume_job(&name).await, "may run again"))
         }
-        JobCommand::Reset(args) => block_on(change(&args, Client::reset_job, "is reset, and can run again")),
+        JobCommand::Reset(args) => block_on(async {
+            change(&args, Client::reset_job, "is reset, and can run again").await?;
+            paused_locks::warn(&client(&args.api.nodes)?, &args.name, [args.name.as_str()]).await;
+            Ok(Exit::Done)
+        }),
         JobCommand::Forget(ForgetArgs { prefix: Some(prefix), api, .. }) => block_on(forget_all(&prefix, &api)),
         JobCommand::Forget(ForgetArgs { name, prefix: None, fence, api }) => {
             let args = ChangeArgs { name: name.unwrap_or_default(), fence, api };
@@ -189,7 +194,8 @@ async fn set(
     call: impl AsyncFnOnce(&Client) -> Result<Reply<ChangeJobAnswer>, CallError>,
     outcome: &str,
 ) -> Result<Exit, Failure> {
-    let reply = ask(api, call(&client(&api.nodes)?)).await.inspect_err(|failure| {
+    let client = client(&api.nodes)?;
+    let reply = ask(api, call(&client)).await.inspect_err(|failure| {
         if failure.exit == Exit::UnknownJob {
             hint_at_name(name, "job list");
         }
@@ -201,6 +207,7 @@ async fn set(
             if first == last { format!("period of {first}") } else { format!("periods from {first} to {last}") };
         say(&format!("the pause excuses the {periods}"));
     }
+    paused_locks::warn(&client, name, [name]).await;
     if api.json {
         print(&reply.body).await?;
     }
@@ -237,6 +244,7 @@ async fn list(args: &ListArgs) -> Result<Exit, Failure> {
         jobs => Screen::of_stdout().map_or_else(|| overview(jobs), |screen| terminal::overview(screen, jobs)),
     };
     print(text.as_bytes()).await?;
+    paused_locks::warn(&client, prefix, jobs.iter().map(|job| job.name.as_str())).await;
     Ok(if args.overdue && !jobs.is_empty() { Exit::Overdue } else { Exit::Done })
 }
 
@@ -275,9 +283,12 @@ fn time(time: Option<&str>) -> String {
 
 async fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     let api = &args.read.api;
-    let (job, raw) = read(&client(&api.nodes)?, &args.name, args.read.overdue_after, api).await?;
+    let client = client(&api.nodes)?;
+    let (job, raw) = read(&client, &args.name, args.read.overdue_after, api).await?;
     let text = Screen::of_stdout().map_or_else(|| description(&job), |screen| terminal::description(screen, &job));
-    print(&if api.json { raw } else { text.into_bytes() }).await.map(|()| Exit::Done)
+    print(&if api.json { raw } else { text.into_bytes() }).await?;
+    paused_locks::warn(&client, &job.name, [job.name.as_str()]).await;
+    Ok(Exit::Done)
 }
 
 /// Reads a job, and returns it with its raw JSON. Fails if there is no such job.

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::{fs, io};
 
 use nix::libc::SI_KERNEL;
@@ -89,11 +89,6 @@ pub(crate) fn own_program() -> Option<PathBuf> {
 /// Sets the name that `ps` and `killall` see.
 pub(crate) fn set_own_name(name: &str) {
     let _only_a_name = fs::write("/proc/self/comm", name);
-}
-
-/// Whether a descriptor is surely no file of this directory, whose path is canonical.
-pub(crate) fn is_outside(descriptor: RawFd, directory: &Path) -> bool {
-    fs::read_link(format!("{DESCRIPTORS}/{descriptor}")).is_ok_and(|file| file.parent() != Some(directory))
 }
 
 /// The offset of an inherited descriptor.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::future::{Pending, poll_fn};
 use std::os::fd::{AsFd, RawFd};
 use std::os::unix::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::task::Poll;
 use std::time::Duration;
@@ -105,11 +105,6 @@ pub(crate) fn own_program() -> Option<PathBuf> {
 }
 
 pub(crate) fn set_own_name(_name: &str) {}
-
-/// A descriptor doesn't tell its path, so any regular file may be one of the directory.
-pub(crate) fn is_outside(descriptor: RawFd, _directory: &Path) -> bool {
-    fs::metadata(format!("{DESCRIPTORS}/{descriptor}")).is_ok_and(|file| !file.is_file())
-}
 
 /// On macOS, a descriptor's file that is opened again shares its offset.
 pub(crate) fn offset_of(descriptor: RawFd) -> Option<u64> {

@@ -34,11 +34,27 @@ fn outcome(place: Option<&Cluster>, name: &str, options: &str, job: &str) -> (i3
 
 #[test]
 fn an_agent_is_not_awaited_and_is_no_failure() {
-    for agent in ["gpg-agent", "ssh-agent"] {
+    for (agent, is_shared) in [("gpg-agent", true), ("ssh-agent", false)] {
         let options = "--schedule @yearly --drain forever";
-        assert_eq!(outcome(Some(&Cluster::start(1)), agent, options, "setsid -f $D"), (0, false));
+        assert_eq!(outcome(Some(&Cluster::start(1)), agent, options, "setsid -f $D"), (0, is_shared));
         assert_eq!(outcome(None, agent, "--drain forever", "setsid -f $D"), (0, true));
     }
+}
+
+#[test]
+fn a_shared_daemon_outlives_a_job_however_that_ends() {
+    let cluster = Cluster::start(1);
+    let master = r#"setsid -f bash -c "exec -a \"ssh: /run/cp [mux]\" $D""#;
+    for place in [Some(&cluster), None] {
+        for (name, start) in [("ssh", master), ("dirmngr", "setsid -f $D")] {
+            for (end, code) in [("exit 3", 3), ("kill $PPID; sleep 600", 143), ("kill -9 $PPID; sleep 600", 137)] {
+                let job = format!("{start}; until test -s pid; do sleep 0.01; done; {end}");
+                assert_eq!(outcome(place, name, "--drain 100ms", &job), (code, true), "{job}");
+            }
+        }
+    }
+    let options = "--schedule @yearly --drain 100ms";
+    assert_eq!(outcome(Some(&cluster), "ssh", options, "setsid -f $D"), (143, false), "as after `ssh -f`");
 }
 
 #[test]

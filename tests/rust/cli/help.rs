@@ -43,3 +43,10 @@ fn a_command_of_another_tool_gets_a_suggestion() {
         assert!(shown.contains(suggestion) && !shown.contains("exec-"), "{shown}");
     }
 }
+
+#[test]
+fn the_help_of_exec_begins_with_examples_and_groups_its_options() {
+    let help = Terminal::at(&[]).fits("exec --help", 0);
+    let parts = ["Examples:", "Usage:", "Options:", "Schedules:", "      --zone", "Cluster:", "Exit codes"];
+    assert!(parts.map(|part| help.find(&format!("\n{part}")).expect(part)).is_sorted(), "{help}");
+}

@@ -111,8 +111,12 @@ fn a_refused_number_names_the_newer_deployment_and_can_be_listed_and_reset() {
     let said = ["sequence 41 of \"shop\" is superseded: sequence 42 was granted to true on ", "why=\"v2\") at 20"];
     must_contain(&words(&apis, "exec shop --sequence 41 --wait 5m -- echo").must_exit(75).stderr, &said);
     must_contain(&words(&apis, "acquire shop --sequence 41").must_exit(75).stderr, &said);
-    let skipped = words(&apis, "exec db --sequence 0 --skip-ok --quiet -- echo").must_exit(0);
+    let skipped = words(&apis, "exec db --sequence 21 --skip-ok --quiet -- echo").must_exit(0);
     assert_eq!(skipped.stdout + &skipped.stderr, "");
+    for (options, code) in [("--skip-ok --quiet", 0), ("--wait 1m", 75)] {
+        let restarted = words(&apis, &format!("exec db --sequence 20 {options} -- false")).must_exit(code);
+        assert_eq!(restarted.stderr.matches("`lockstead sequence reset`").count(), 1, "{restarted:?}");
+    }
     let token = words(&apis, "acquire shop --ttl 5m").must_exit(0).only_line().to_owned();
     must_contain(&words(&apis, "exec shop --sequence 43 --skip-ok --quiet -- echo").must_exit(75).stderr, &["held by"]);
     apis[0].release("shop", &token).unwrap().must_be_ok();
@@ -203,6 +207,14 @@ fn a_pause_is_shown_everywhere_hidden_by_no_option_and_ends_by_itself() {
     let listed: Value = serde_json::from_str(&words(&apis, "list --json").stdout).unwrap();
     assert_eq!((&listed["locks"], &listed["paused"][0]["name"]), (&json!([]), &json!("shop")));
     assert!(!words(&apis, "job list").stdout.contains("paused"));
+    for line in ["job list", "job show shop", "job resume shop", "job reset shop"] {
+        must_contain(
+            &words(&apis, line).must_exit(0).stderr,
+            &["\"shop\" can't run, because its lock was paused", reason],
+        );
+    }
+    must_contain(&words(&apis, "status").must_exit(0).stdout, &["1 lock is paused"]);
+    assert_eq!(apis[0].metric("locks_paused"), Some(1.0));
     words(&apis, "job forget --prefix s").must_exit(0);
 
     let mut waiter = lockstead(&apis, &["exec", "shop", "--also=db", "--wait=5m", "--", "true"])
@@ -211,8 +223,7 @@ fn a_pause_is_shown_everywhere_hidden_by_no_option_and_ends_by_itself() {
         .unwrap();
     let said = BufReader::new(waiter.stderr.take().unwrap()).lines().next().unwrap().unwrap();
     must_contain(&said, &["waiting for \"shop\", paused at 20", reason]);
-    let behind = words(&apis, "exec db --skip-ok --quiet -- true").must_exit(75).stderr;
-    must_contain(&behind, &["\"db\" is not free: an earlier request also waits for \"shop\", paused at 20"]);
+    words(&apis, "exec db -- true").must_exit(0);
     must_contain(&words(&apis, "waiting").stderr, &["\"shop\" was paused at 20", reason]);
     must_contain(
         &words(&apis, "pause shop --reason soon --for 1s").must_exit(0).stderr,
@@ -220,7 +231,10 @@ fn a_pause_is_shown_everywhere_hidden_by_no_option_and_ends_by_itself() {
     );
     assert_eq!(waiter.wait().unwrap().code(), Some(0));
     must_contain(&words(&apis, "resume shop").must_exit(0).stderr, &["was not paused"]);
-    words(&apis, "pause alone --reason x --for 100ms").must_exit(0);
+    for (name, is_mistyped) in [("db", false), ("bd", true)] {
+        let said = words(&apis, &format!("pause {name} --reason x --for 100ms")).must_exit(0).stderr;
+        assert_eq!(said.contains("check the name"), is_mistyped, "{said}");
+    }
     eventually("it ends without a request", secs(60), || {
         (apis[0].list("has=pause&consistency=stale").unwrap().body["locks"] == json!([])).then_some(())
     });

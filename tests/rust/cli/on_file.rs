@@ -51,10 +51,15 @@ fn a_command_runs_under_a_lock_in_a_file_as_it_does_with_a_cluster() {
 #[test]
 #[cfg(not(posix_form))]
 fn get_list_and_exec_name_the_process_that_keeps_the_lock_though_it_has_closed_the_files() {
+    check_kept_by_a_daemon("");
+    check_kept_by_a_daemon("--wait 1m");
+}
+
+fn check_kept_by_a_daemon(wait: &str) {
     let home = TempDir::new().unwrap();
     let place = format!("file://{}", home.path().display());
     let helper = r"perl -MPOSIX -le '$| = 1; POSIX::close $_ for 2..99; exit if fork; print $$; <STDIN>'";
-    let mut job = Line::start(&place, &format!("lockstead exec Büro/a -- {helper} 9>&2"));
+    let mut job = Line::start(&place, &format!("lockstead exec Büro/a {wait} -- {helper} 9>&2"));
     let holder = format!("held by perl (pid {})", job.prints());
     assert_eq!(job.exit_code(), Some(0));
     assert_eq!(job.rest_of_stderr(), "", "nobody keeps the caller's pipe open");
@@ -63,6 +68,9 @@ fn get_list_and_exec_name_the_process_that_keeps_the_lock_though_it_has_closed_t
         assert!(code == Some(0) && shown.contains("Büro/a") && shown.contains(&holder), "{shown}");
     }
     Line::start(&place, "lockstead exec Büro/a -- true").says(&holder);
+    let mut skipped = Line::start(&place, "lockstead exec Büro/a --skip-ok --quiet -- false");
+    skipped.says(&holder.replace("held by", "has ended, but left it to"));
+    assert_eq!(skipped.exit_code(), Some(0));
     job.go_on();
     assert_eq!(Line::start(&place, "lockstead exec Büro/a --wait 20s -- true").exit_code(), Some(0));
     assert_eq!(Line::start(&place, "lockstead get Büro/a").exit_code(), Some(1));

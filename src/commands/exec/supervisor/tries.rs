@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Supervisor;
 use crate::commands::exec::declare::Declaration;
+use crate::commands::exec::retry::Earlier;
 use crate::commands::exec::schedule::{Schedule, Turn};
 use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::system::{Sender, end_by_interrupt};
@@ -148,9 +149,13 @@ impl Supervisor<'_> {
     /// Takes the lock and runs the command. After a failure it does both again, as often as `--retries` allows. The lock is
     /// free during each pause, so the failure is on record, and a host that waits may run the job meanwhile.
     async fn try_with_retries(&mut self, turn: Option<&Turn>) -> Result<Tried, Failure> {
-        let (mut pause, retries, mut failed_on) = (RETRY_PAUSE_MIN, self.args.retries, Vec::new());
-        let mut ran = match self.take_lock(turn, &failed_on).await? {
-            ControlFlow::Continue(lock) => self.run_job(lock, 0).await?,
+        let (mut pause, retries) = (RETRY_PAUSE_MIN, self.args.retries);
+        let mut earlier = Earlier::default();
+        let mut ran = match self.take_lock(turn, &earlier).await? {
+            ControlFlow::Continue(lock) => {
+                earlier.add(&lock.name, lock.fence);
+                self.run_job(lock, 0).await?
+            }
             ControlFlow::Break(exit) => return Ok(Tried::Refused(exit)),
         };
         for retry in 1..=retries {
@@ -171,11 +176,11 @@ impl Supervisor<'_> {
                 () = sleep(pause) => pause = RETRY_PAUSE_MAX.min(pause * 2),
                 signal = self.until_interrupted() => return Ok(Tried::Refused(signal)),
             }
-            failed_on.retain(|name| *name != ran.name);
-            failed_on.push(ran.name.clone());
-            match self.take_lock(turn, &failed_on).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report()))
-            {
-                ControlFlow::Continue(lock) => ran = self.run_job(lock, retry).await?,
+            match self.take_lock(turn, &earlier).await.unwrap_or_else(|failure| ControlFlow::Break(failure.report())) {
+                ControlFlow::Continue(lock) => {
+                    earlier.add(&lock.name, lock.fence);
+                    ran = self.run_job(lock, retry).await?;
+                }
                 ControlFlow::Break(signal) if self.interruption.is_some() => return Ok(Tried::Refused(signal)),
                 // The cluster may be back for the next retry.
                 ControlFlow::Break(refusal) if refusal.code() == Exit::Unavailable.code() => {}

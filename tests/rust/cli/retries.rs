@@ -1,0 +1,53 @@
+//! Retries beside a rollback, and in a pool that is busy.
+
+use tempfile::TempDir;
+
+use crate::cli::job_end::Line;
+use crate::cli::terms::{must_contain, words};
+use crate::harness::cluster::Cluster;
+
+#[test]
+fn only_a_grant_without_the_number_ends_the_retries_of_a_deployment() {
+    let cluster = Cluster::start(1);
+    let place = cluster.api(1).address.to_string();
+    for (between, is_retried) in [("shop", false), ("db", false), ("shop --sequence 42", true)] {
+        let options = "--also db --sequence 42 --wait 5m --retries 1 --skip-ok --quiet";
+        let mut build =
+            Line::start(&place, &format!("lockstead exec shop {options} -- sh -c 'echo 42; read a; exit 3'"));
+        build.prints();
+        let mut other = Line::start(&place, &format!("lockstead exec {between} --wait 5m -- true"));
+        cluster.wait_until_waiting(1);
+        let shown = words(&cluster.apis(), "get shop").stdout;
+        assert_eq!(shown.matches("sequence=\"42\"").count(), 1 + usize::from(is_retried), "{shown}");
+        build.close_stdin();
+        assert_eq!(build.end(), (Some(3), "42\n".repeat(is_retried.into())), "{between}");
+        let said = build.rest_of_stderr();
+        assert!(said.contains("was granted without a number") != is_retried && !said.contains("warning"), "{said}");
+        assert_eq!(other.exit_code(), Some(0));
+        words(&cluster.apis(), "get shop").must_exit(1);
+    }
+    must_contain(&words(&cluster.apis(), "history shop").stdout, &["sequence=\"42\""]);
+}
+
+#[test]
+fn a_retry_waits_a_while_for_a_busy_lock_of_its_pool_but_not_for_a_paused_one() {
+    let cluster = Cluster::start(1);
+    let home = TempDir::new().unwrap();
+    let places = [cluster.api(1).address.to_string(), format!("file://{}", home.path().display())];
+    let job = |place: &str, wait: &str| {
+        let command = "sh -c 'echo $LOCKSTEAD_NAME; test $LOCKSTEAD_NAME = good'";
+        Line::start(place, &format!("lockstead exec --any-of broken,good --wait {wait} --retries 1 -- {command}"))
+    };
+    for place in &places {
+        let mut busy = Line::start(place, "lockstead exec good -- sh -c 'echo; read a'");
+        busy.prints();
+        let mut patient = job(place, "forever");
+        assert_eq!(patient.prints(), "broken");
+        // This takes longer than the pause before the patient job's retry.
+        assert_eq!(job(place, "6s").end(), (Some(1), "broken\nbroken\n".into()));
+        busy.go_on();
+        assert_eq!(patient.end(), (Some(0), "good\n".into()));
+    }
+    words(&cluster.apis(), "pause good --reason repair").must_exit(0);
+    assert_eq!(job(&places[0], "forever").end(), (Some(1), "broken\nbroken\n".into()));
+}
