@@ -32,12 +32,20 @@ pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
     }
     let words = with_command_first(&all, env::args_os().collect());
     let mut all = serve::with_directory_of_unit(serve::with_file(all, &words)?, &words);
-    let given = all.try_get_matches_from_mut(&words).unwrap_or_else(|error| exit_with(error, &words));
+    let given = all.try_get_matches_from_mut(&words).or_else(|error| of_a_file_lock(&words).ok_or(error));
+    let given = given.unwrap_or_else(|error| exit_with(error, &words));
     let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| exit_with(error, &words)).command;
     if let args::Command::Serve(options) = &command {
         check_empty_variables(options).map_err(Failure::usage)?;
     }
     Ok((command, warnings(&all, &given, &known)))
+}
+
+/// Reads a line with `--file` as if `LOCKSTEAD_ENDPOINTS` were unset. That variable has no effect there, and may be empty.
+fn of_a_file_lock(words: &[OsString]) -> Option<ArgMatches> {
+    let without_variable = |option: Arg| if option.get_id() == "endpoints" { option.env(None) } else { option };
+    let given = help::command().mut_subcommands(|it| it.mut_args(without_variable)).try_get_matches_from(words).ok()?;
+    matches!(given.subcommand()?.1.try_get_one("file"), Ok(Some(true))).then_some(given)
 }
 
 /// Moves connection options that stand before a command or its subcommand behind these.

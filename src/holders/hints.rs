@@ -11,7 +11,7 @@ use crate::system::mark;
 
 const EXEC: &str = "exec";
 const STANDBY: &str = "standby";
-const SEQUENCE: &str = "sequence";
+pub(crate) const SEQUENCE: &str = "sequence";
 /// A node reads this many words of the label `exec`.
 const ENCLOSING_MAX: usize = 16;
 

@@ -3,6 +3,7 @@
 
 use lockstead_client::api::{Holders, Terms, Waiter};
 
+use super::{hints, labels};
 use crate::output::quoted;
 
 /// The most names in one line. `--json` has them all.
@@ -41,7 +42,8 @@ pub(crate) fn terms(name: &str, terms: &Terms) -> String {
 
 /// As [`terms`], and as in `, or else "b", "c"` for a pool.
 pub(crate) fn waiter_terms(name: &str, waiter: &Waiter) -> String {
-    terms(name, &waiter.terms) + &or_else(name, &waiter.any_of)
+    let sequence = labels::label(&waiter.body.metadata, hints::SEQUENCE).map(|number| format!(", sequence {number}"));
+    terms(name, &waiter.terms) + &or_else(name, &waiter.any_of) + &sequence.unwrap_or_default()
 }
 
 pub(crate) fn or_else(name: &str, pool: &[String]) -> String {

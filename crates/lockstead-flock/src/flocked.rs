@@ -19,6 +19,12 @@ pub(crate) fn is_locked_exclusively(file: impl AsFd) -> Result<bool, Errno> {
     }
 }
 
+/// Whether another open file has any lock. If so, this process has held nothing, not even for an instant.
+pub(crate) fn is_locked_at_all(file: impl AsFd) -> bool {
+    let tried = flock(&file, FlockOperation::NonBlockingLockExclusive);
+    tried.and_then(|()| flock(&file, FlockOperation::Unlock)) == Err(Errno::WOULDBLOCK)
+}
+
 /// An open file with the kernel's exclusive lock on it.
 ///
 /// Dropped by the process that made it, it unlocks; dropped by a forked child, it only closes the child's descriptor.

@@ -5,13 +5,13 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, Dir, FileType, FlockOperation, Mode, OFlags, Stat};
-use rustix::fs::{flock, fstat, mkdirat, openat, renameat, statat, unlinkat};
+use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat};
+use rustix::fs::{fstat, mkdirat, openat, renameat, statat, unlinkat};
 use rustix::io::Errno;
 use rustix::process::geteuid;
 
 use crate::fence;
-use crate::flocked::Flocked;
+use crate::flocked::{Flocked, is_locked_at_all};
 use crate::spot::{Spot, Trust};
 use crate::{AcquireError, LockDirError};
 
@@ -88,11 +88,9 @@ impl Home {
         .map_err(|errno| AcquireError::from_flock(&self.path.join(name), errno))
     }
 
-    /// Whether somebody has any `flock` on the file. If so, this process has held nothing, not even for an instant.
+    /// Whether somebody has any `flock` on the file.
     pub(crate) fn is_taken(&self, name: &OsStr) -> bool {
-        let Ok(file) = self.open_to_read(name) else { return false };
-        let tried = flock(&file, FlockOperation::NonBlockingLockExclusive);
-        tried.and_then(|()| flock(&file, FlockOperation::Unlock)) == Err(Errno::WOULDBLOCK)
+        self.open_to_read(name).is_ok_and(is_locked_at_all)
     }
 
     /// Opens a file that may be another user's. In a sticky directory, `fs.protected_regular` refuses `O_CREAT` for it.

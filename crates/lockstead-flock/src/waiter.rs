@@ -9,9 +9,9 @@ use crate::acquire::refused;
 use crate::attempt::{Try, attempt};
 use crate::home::Home;
 use crate::queue::Queue;
-use crate::seen_files::SeenFiles;
+use crate::seen_files::{SeenFiles, is_spare};
 use crate::spot::{Contents, Spot};
-use crate::{AcquireError, AcquireOptions, FileLock, LockDir, clock, inspect};
+use crate::{AcquireError, AcquireOptions, FileLock, LockDir, clock, file_system, inspect};
 
 /// How often a waiter that is not first looks at the lock.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
@@ -131,12 +131,16 @@ impl Waiter {
 
     /// A file whose exclusive `flock` is in this waiter's way, if there is one. The next poll can then wait for up to
     /// 250 ms, if something wakes the caller once a shared `flock` on that file succeeds. Unlock that at once.
+    ///
+    /// There is none on a network file system, or if the process has used half of its descriptors.
     pub fn blocker(&self) -> Option<File> {
         if self.is_over() {
             return None;
         }
         let ticket = self.queue.ticket_ahead(&Home::open(&self.spot).ok()?);
-        ticket.or_else(|| self.seen.locked().map(File::try_clone))?.ok()
+        let file = ticket.or_else(|| self.seen.locked().map(File::try_clone))?.ok()?;
+        // On FUSE, a blocking `flock` can outlast SIGKILL, and keep others from removing the file.
+        (is_spare(&file) && file_system::warning(&file).is_none()).then_some(file)
     }
 
     fn is_over(&self) -> bool {
@@ -147,7 +151,7 @@ impl Waiter {
         let (home, is_over) = (Home::open(&self.spot)?, self.is_over());
         let tried = if self.queue.is_behind(&home) {
             self.look_from_behind()?
-        } else if self.seen.locked().is_some() {
+        } else if self.seen.is_any_held() {
             Some(Try::Held)
         } else if self.has_tried && !is_over && home.is_taken(&self.spot.file_name) {
             // A try would take the guard first. A waiter that is stopped at that moment would keep everybody out.
@@ -167,7 +171,12 @@ impl Waiter {
             _ if self.options.wait_timeout.is_zero() => {}
             _ => {
                 self.seen.update(&home, &self.spot);
-                self.queue_error = self.queue.stay(&home).err();
+                // A daemon may keep removed files for ever. Newcomers don't know them, and must not queue behind this wait.
+                if self.seen.is_any_held_after_removal() && inspect::locked_file(&self.spot.path)?.is_none() {
+                    self.queue.leave();
+                } else {
+                    self.queue_error = self.queue.stay(&home).err();
+                }
             }
         }
         Ok(None)
@@ -179,7 +188,7 @@ impl Waiter {
             return Ok(None);
         }
         self.looked_at = clock::now();
-        if self.seen.locked().is_some() || inspect::locked_file(&self.spot.path)?.is_some() {
+        if self.seen.is_any_held() || inspect::locked_file(&self.spot.path)?.is_some() {
             self.unused = None;
             return Ok(Some(Try::Held));
         }

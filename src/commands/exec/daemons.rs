@@ -71,8 +71,7 @@ impl Sorted {
         let id = |process: &Process| process.id.as_raw_pid();
         Leftovers {
             work: self.work.iter().map(id).collect(),
-            // A master closes the descriptors that it inherits, so it is no reason to unlock them.
-            daemons: self.agents.iter().chain(&self.left).filter(|it| !is_detached_master(it)).map(id).collect(),
+            daemons: self.agents.iter().chain(&self.left).map(id).collect(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! The wait of exec for a file lock, or for any one of a pool.
 
 use std::ops::ControlFlow;
+use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
 use lockstead_flock::{AcquireError, AcquireOptions, FileLock, Hold, LockDir, POLL_INTERVAL, Waiter};
@@ -19,6 +20,17 @@ use crate::system::{mark, unlocks};
 
 /// The longest sleep that [`Waiter::blocker`] allows.
 const SLEEP_MAX: Duration = Duration::from_millis(250);
+/// The longest sleep if nothing will wake exec, as behind a shared `flock`.
+const UNWATCHED_SLEEP_MAX: Duration = Duration::from_millis(50);
+
+/// The sleeps between the polls of one wait.
+#[derive(Default)]
+struct Sleeper {
+    /// The last sleep, if nothing was watched. That is often only because the lock had just become free.
+    unwatched: Duration,
+    /// How many polls in a row have found a removed file in the way. The first may have seen a waiter leave.
+    on_removed_file: u32,
+}
 
 enum Polled {
     /// The lock of the waiter with this index.
@@ -41,6 +53,7 @@ pub(super) async fn take(
     let untried = earlier.untried(args);
     let mut is_announced = args.quiet;
     let mut may_be_nested = !mark::enclosing().is_empty();
+    let mut sleeper = Sleeper::default();
     loop {
         let only_untried = untried.as_ref().filter(|untried| started.elapsed() < untried.wait);
         let waiters = &mut waiters[..only_untried.map_or(names.len(), |untried| untried.names.len())];
@@ -67,13 +80,33 @@ pub(super) async fn take(
             warn_if_out_of_queue(&names, waiters);
         }
         let left = args.wait.length().unwrap_or(Duration::MAX).saturating_sub(started.elapsed());
-        let are_watched = waiters.iter().all(|waiter| waiter.blocker().is_some_and(unlocks::watch));
-        let pause = if are_watched { left.clamp(POLL_INTERVAL, SLEEP_MAX) } else { POLL_INTERVAL };
-        let _poll_anyway = timeout(pause, unlocks::next()).await;
+        sleeper.sleep(waiters, left).await;
         if let Files::InDirectory(directory) = files {
             // This creates the directory again if a cleaner has removed it.
             LockDir::open(directory).map_err(unusable)?;
         }
+    }
+}
+
+impl Sleeper {
+    /// Sleeps until the next poll, with this much `left` of the wait.
+    async fn sleep(&mut self, waiters: &[Waiter], left: Duration) {
+        let mut is_removed = false;
+        let are_watched = waiters.iter().all(|waiter| {
+            let Some(file) = waiter.blocker() else { return false };
+            is_removed |= file.metadata().is_ok_and(|found| found.nlink() == 0);
+            unlocks::watch(file)
+        });
+        self.on_removed_file = if is_removed { self.on_removed_file.saturating_add(1) } else { 0 };
+        if self.on_removed_file == 2 {
+            say(
+                "warning: a file of the lock was removed while it was held. This wait lasts until that holder has ended",
+            );
+        }
+        let longer = UNWATCHED_SLEEP_MAX.min(self.unwatched * 2 + Duration::from_millis(1));
+        self.unwatched = if are_watched { Duration::ZERO } else { longer };
+        let pause = if are_watched { SLEEP_MAX } else { longer };
+        let _poll_anyway = timeout(pause.min(left.max(POLL_INTERVAL)), unlocks::next()).await;
     }
 }
 
@@ -97,7 +130,7 @@ fn hold(files: &Files, name: &str) -> Option<Hold> {
 }
 
 fn waiting_line(files: &Files, name: &str) -> String {
-    let who = hold(files, name).map_or("behind earlier waiters".to_owned(), |hold| held_line(&hold));
+    let who = hold(files, name).map_or("behind an earlier waiter or holder".to_owned(), |hold| held_line(&hold));
     format!("waiting for {}, {who}", quoted(name))
 }
 

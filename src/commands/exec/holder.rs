@@ -50,6 +50,9 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
             return Ok(Exit::Done);
         };
         let client = client(&nodes)?;
+        if let Err(exit) = unless_exec_ends(earlier.check_no_rollback(args, None, &client), &mut messages).await {
+            return Ok(exit);
+        }
         let last_wait = follows_release.then_some(lingering::RELEASE_TIME_MAX);
         let request = Request { args, turn: turn.as_ref(), earlier, last_wait, exec, client: &client };
         let guard = match request.send(&mut messages).await {
@@ -58,12 +61,9 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
             Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
             Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error),
         };
-        let checked = tokio::select! {
-            biased;
-            checked = earlier.check_no_rollback(args, &client) => checked.map_err(Failure::report),
-            _exec_has_ended = messages.receive::<ExecMessage>() => Err(Exit::Done),
-        };
-        if let Err(exit) = checked {
+        if let Err(exit) =
+            unless_exec_ends(earlier.check_no_rollback(args, Some(guard.fence()), &client), &mut messages).await
+        {
             return released(&args.name, guard.release().await).map(|_| exit);
         }
         messages.send(&held(&guard, guard.lease())).await;
@@ -81,6 +81,18 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
         }
         Ok(exit)
     })
+}
+
+/// Runs a check. The error is the exit of the holder, if the check fails or exec ends first.
+async fn unless_exec_ends(
+    check: impl Future<Output = Result<(), Failure>>,
+    messages: &mut Messages,
+) -> Result<(), Exit> {
+    tokio::select! {
+        biased;
+        checked = check => checked.map_err(Failure::report),
+        _exec_has_ended = messages.receive::<ExecMessage>() => Err(Exit::Done),
+    }
 }
 
 fn held(guard: &Guard, lease: Lease) -> HolderMessage {

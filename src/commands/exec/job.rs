@@ -167,8 +167,8 @@ impl<'a> Job<'a> {
             self.is_in_group(process)
                 || children.contains(&process.id)
                 || self.family.is_none() && mark::is_of_job(process.id, self.exec, self.fence) == Some(true)
-                // A master's title has overwritten its mark. It is never stopped, but its proxy has to be recognised.
-                || self.family.is_none() && is_detached_master(process)
+                // A master's title has overwritten its mark. Its proxy is in the group, and has to be recognised.
+                || is_detached_master(process) && all.iter().any(|it| self.is_in_group(it) && it.is_coprocess_of(process))
         });
         let roots: HashSet<Pid> = roots.map(|process| process.id).collect();
         let below = descendants(&all, &roots);

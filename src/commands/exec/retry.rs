@@ -8,7 +8,7 @@ use lockstead_client::api::PastHold;
 
 use super::args::ExecArgs;
 use crate::holders::{hints, labels};
-use crate::output::{Exit, Failure, quoted, say};
+use crate::output::{Exit, Failure, quoted};
 
 /// The longest wait for the locks of a pool on which the command has not failed.
 const UNTRIED_WAIT_MAX: Duration = Duration::from_mins(1);
@@ -54,29 +54,40 @@ impl Earlier {
         (!names.is_empty() && !wait.is_zero()).then_some(Untried { names, wait })
     }
 
-    /// With `--sequence`, fails if one of the locks was granted without this number since the last run. The caller holds
-    /// the locks, so every such hold has ended and is in the history.
-    pub(super) async fn check_no_rollback(&self, args: &ExecArgs, client: &Client) -> Result<(), Failure> {
+    /// With `--sequence`, fails if one of the locks was granted without this number since the last run.
+    ///
+    /// Only with the `fence` of the retry's own grant is it sure that every such hold has ended, and is in the history. But
+    /// that grant stores the number again, so the holder also asks before it.
+    pub(super) async fn check_no_rollback(
+        &self,
+        args: &ExecArgs,
+        fence: Option<u64>,
+        client: &Client,
+    ) -> Result<(), Failure> {
         let Some((number, last_run)) = args.terms.sequence.zip(self.failed_with) else { return Ok(()) };
+        if fence == Some(last_run + 1) {
+            return Ok(());
+        }
         let is_rollback = |hold: &&PastHold| {
             hold.fence.0 > last_run && hold.why != "given_back" && !hints::has_sequence(&hold.metadata, number)
         };
         for name in args.terms.names(&args.name) {
-            let history = client.history(name, HOLDS_MAX).await?.outcome;
-            let name = quoted(name);
-            if let Some(hold) = history.holds.iter().find(is_rollback) {
-                let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
-                let message = format!(
-                    "no further retry: {name} was granted without a number meanwhile, to {who}. If that was a rollback, \
-                     a retry of sequence {number} would undo it"
-                );
-                return Err(Failure::new(Exit::Busy, message));
-            }
-            if !history.holds.iter().any(|hold| hold.fence.0 == last_run && hold.ended_at >= history.since) {
-                say(&format!(
-                    "warning: the history of {name} is too short to tell whether this retry undoes a rollback"
-                ));
-            }
+            let history = match client.history(name, HOLDS_MAX).await {
+                // The acquire waits for longer, and says what is wrong.
+                Err(_) if fence.is_none() => return Ok(()),
+                reply => reply?.outcome,
+            };
+            let is_whole = history.holds.iter().any(|hold| hold.fence.0 == last_run && hold.ended_at >= history.since);
+            let why = match history.holds.iter().find(is_rollback) {
+                Some(hold) => {
+                    let how = if hold.metadata.contains_key(hints::SEQUENCE) { "with another" } else { "without a" };
+                    let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
+                    format!("{} was granted {how} number meanwhile, to {who}", quoted(name))
+                }
+                None if is_whole || fence.is_none() => continue,
+                None => format!("the node's history of {} doesn't reach back to the failed run", quoted(name)),
+            };
+            return Err(Failure::new(Exit::Busy, format!("no further retry, since it might undo a rollback: {why}")));
         }
         Ok(())
     }

@@ -131,6 +131,7 @@ fn waiters_do_not_start_beside_a_holder_whose_files_were_cleaned_away() {
         fs::remove_file(home.path().join(name)).unwrap();
     }
     holder.says("was removed");
+    patient.says("until that holder has ended");
     assert_eq!(brief.exit_code(), Some(75));
     fs::write(home.path().join("ended"), "").unwrap();
     holder.go_on();
@@ -143,4 +144,13 @@ fn a_path_behind_the_option_gets_a_hint_and_creates_nothing() {
     assert_eq!(ran.stdout, "127\n");
     must_contain(&ran.stderr, &["--file takes no value"]);
     assert_eq!(run("lockstead exec d/x --file echo -- a").must_exit(0).only_line(), "-- a");
+}
+
+#[test]
+fn an_empty_variable_and_few_descriptors_refuse_no_lock() {
+    run("LOCKSTEAD_ENDPOINTS= lockstead exec --file d/x -- true").must_exit(0);
+    run("LOCKSTEAD_ENDPOINTS= lockstead exec x true --file").must_exit(2);
+    run("ulimit -n 256; cd d; trap - EXIT
+        $(seq -f 'flock -o %g' 64) lockstead exec --file --any-of $(seq -s, 64) --wait 1s -- true")
+    .must_exit(75);
 }

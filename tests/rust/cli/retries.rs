@@ -4,7 +4,7 @@ use tempfile::TempDir;
 
 use crate::cli::job_end::Line;
 use crate::cli::terms::{must_contain, words};
-use crate::harness::cluster::Cluster;
+use crate::harness::cluster::{Cluster, Setup};
 
 #[test]
 fn only_a_grant_without_the_number_ends_the_retries_of_a_deployment() {
@@ -18,7 +18,7 @@ fn only_a_grant_without_the_number_ends_the_retries_of_a_deployment() {
         let mut other = Line::start(&place, &format!("lockstead exec {between} --wait 5m -- true"));
         cluster.wait_until_waiting(1);
         let shown = words(&cluster.apis(), "get shop").stdout;
-        assert_eq!(shown.matches("sequence=\"42\"").count(), 1 + usize::from(is_retried), "{shown}");
+        assert_eq!(shown.contains(", sequence 42\n"), is_retried, "{shown}");
         build.close_stdin();
         assert_eq!(build.end(), (Some(3), "42\n".repeat(is_retried.into())), "{between}");
         let said = build.rest_of_stderr();
@@ -27,6 +27,17 @@ fn only_a_grant_without_the_number_ends_the_retries_of_a_deployment() {
         words(&cluster.apis(), "get shop").must_exit(1);
     }
     must_contain(&words(&cluster.apis(), "history shop").stdout, &["sequence=\"42\""]);
+}
+
+#[test]
+fn without_a_history_a_deployment_is_retried_only_if_nothing_at_all_was_granted() {
+    let cluster = Setup::of(1).with_args(&["--history-bytes", "0"]).start();
+    for (work, runs) in [("true", 2), ("lockstead exec other true", 1)] {
+        let line = format!("lockstead exec shop --sequence 1 --retries 1 -- sh -c 'echo; {work}; exit 3'");
+        let mut build = Line::start(&cluster.api(1).address.to_string(), &line);
+        assert_eq!(build.end(), (Some(3), "\n".repeat(runs)));
+        assert_eq!(build.rest_of_stderr().contains("doesn't reach back"), runs == 1);
+    }
 }
 
 #[test]

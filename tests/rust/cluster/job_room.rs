@@ -45,7 +45,10 @@ fn a_keys_limit_bounds_its_job_records_across_a_snapshot_and_a_restart() {
     try_job(&door, &admin, "shop/other").must_be_ok();
     let backup = home.path().join("backup");
     door.run(&["backup", "save", backup.to_str().unwrap()]);
-    assert!(fs::read(&backup).unwrap().ends_with(b"\x03\x01\x04shop\x01\x04shop\x00"), "a backup has the keys");
+    assert!(
+        fs::read(&backup).unwrap().ends_with(b"\x03\x01\x04shop\x01\x04shop\x01\x08operator"),
+        "a backup has the keys"
+    );
 
     door.run(&["job", "forget", "shop/2"]);
     try_job(&door, &shop, "shop/3").must_be_ok();

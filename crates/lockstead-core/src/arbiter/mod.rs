@@ -22,6 +22,7 @@
 //! | `cancel.rs` | the end of an acquire by its request id, and the refusal of its late copies |
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
 //! | `notes.rs` | pauses and sequence numbers |
+//! | `reserve.rs` | the room for other API keys, once one has filled a limit |
 //! | `claims.rs` | the claimed fences |
 //! | `count.rs` | the figures for the metrics and for `top` |
 //! | `pending.rs`, `ends.rs` | the pending requests and their order, in which none passes the end of its hold |
@@ -33,7 +34,8 @@
 //! 1. A request is in exactly one of these: the pending requests, one waiter, or a round.
 //! 2. A request is granted as soon as it fits, on each of its locks, beside every hold and every earlier waiter.
 //!    For a pool, one lock is enough. Waiters are ordered by the start of their wait, then by request number. So no
-//!    request is delayed by a later one. `serve.rs` explains the rule, and `pass.rs` has the one exception.
+//!    request is delayed by a later one. `serve.rs` explains the rule, and `pass.rs` has the one exception. A waiter that is
+//!    parked during a pause doesn't count.
 //! 3. A round that was taken back leaves no trace: deciding again gives the same result as deciding once. Requests that
 //!    were withdrawn meanwhile stay withdrawn.
 //! 4. A fence is *claimed* once an answer other than its first grant has carried it. A claimed fence is never given

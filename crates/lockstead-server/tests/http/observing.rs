@@ -117,6 +117,7 @@ async fn gauges(server: &Server) -> Vec<String> {
         "lockstead_last_fence",
         "lockstead_holds",
         "lockstead_limit_used_",
+        "lockstead_locks_paused",
         "lockstead_upgrade_unfinished",
         "lockstead_log_lines_",
         "lockstead_fake_",
