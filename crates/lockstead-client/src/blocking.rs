@@ -43,13 +43,13 @@ use std::time::{Duration, SystemTime};
 use lockstead_api::{JobBody, JobPage, Secret};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::error::{AcquireError, CallError, ReleaseError, RenewError};
-use crate::not_acquired::NotAcquired;
-use crate::outcome::{Granted, Renewed};
-use crate::request::Wait;
-use crate::run_job::{JobError, JobRun, Unconfirmed};
-use crate::standing::LostReason;
-use crate::watch::WatchEvent;
+use crate::calls::run_job::{JobError, JobRun};
+use crate::calls::watch::WatchEvent;
+use crate::tokens::standing::LostReason;
+use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, Unconfirmed};
+use crate::types::not_acquired::NotAcquired;
+use crate::types::outcome::{Granted, Renewed};
+use crate::types::request::Wait;
 
 static RUNTIME: OnceLock<Runtime> = OnceLock::new();
 

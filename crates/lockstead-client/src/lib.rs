@@ -150,89 +150,44 @@
 //! 6. A guard that is lost is never held again, and one that is released or dropped sends no renewal.
 //! 7. A request id that the caller has chosen is never cancelled, and a lost guard never releases its token.
 
-// These two come first, so that the documentation of `Client` begins with `connect`.
-mod client;
-mod lock;
+// This comes first, so that the documentation of `Client` begins with `connect`.
+mod calls;
 
 mod acquire;
-mod admission;
-mod backoff;
-mod backup;
-mod batch_reply;
-mod batches;
+mod admin;
 pub mod blocking;
-mod body;
-mod chores;
-mod clock;
 mod compat;
-mod connect;
-mod credentials;
-mod endpoint;
-mod error;
-mod exchange;
-mod failures;
-#[cfg(unix)]
-mod files;
-mod guard;
-mod hold;
-mod jobs;
-mod keep;
-mod keys;
-mod lanes;
-mod late_releases;
-mod lease;
-mod leftovers;
-mod limit;
-mod members;
-mod not_acquired;
-mod operate;
-mod outcome;
-mod platform;
-mod process;
-mod program;
-mod protocol;
-mod random;
-mod renewals;
-mod renewer;
-mod request;
+mod guards;
+mod host;
+mod http;
 mod route;
-mod run_job;
-mod schedule;
-mod sse;
-mod standing;
-mod terms;
-mod timetable;
-mod transport;
+mod tokens;
 mod tries;
-mod upgrade;
-mod verdict;
-mod waiters;
-mod watch;
-mod zone;
+mod types;
 
-pub use client::{Client, ClientConfig};
-pub use clock::Moment;
+pub use admin::keys::NewKey;
+pub use calls::client::{Client, ClientConfig};
+#[cfg(unix)]
+pub use calls::files::directory_of;
+pub use calls::lock::Lock;
+pub use calls::run_job::{JobError, JobRun};
+pub use calls::watch::{EventKind, Watch, WatchEvent};
 #[doc(hidden)]
 pub use compat::{GetOutcome, MemberChange, MemberTerms};
-pub use credentials::{Credentials, Key};
-pub use endpoint::{Endpoint, EndpointError};
-pub use error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError};
-#[cfg(unix)]
-pub use files::directory_of;
-pub use guard::Guard;
-pub use keys::NewKey;
-pub use lease::Lease;
-pub use lock::Lock;
+pub use guards::guard::Guard;
+pub use host::clock::Moment;
+pub use host::endpoint::{Endpoint, EndpointError};
+#[cfg(windows)]
+pub use host::platform::directory_of;
+pub use host::zone::{host_zone, host_zone_rule};
+pub use http::credentials::{Credentials, Key};
 pub use lockstead_api as api;
 pub use lockstead_api::Secret;
-pub use not_acquired::{InTheWay, NotAcquired};
-pub use outcome::{AcquireOutcome, BreakOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply};
-#[cfg(windows)]
-pub use platform::directory_of;
-pub use request::{Acquire, Claim, Freshness, Renew, Wait};
-pub use run_job::{JobError, JobRun, Unconfirmed};
-pub use schedule::{AlreadyDone, JobInTheWay};
-pub use standing::LostReason;
-pub use terms::AcquireTerms;
-pub use watch::{EventKind, Watch, WatchEvent};
-pub use zone::{host_zone, host_zone_rule};
+pub use tokens::standing::LostReason;
+pub use types::error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError, Unconfirmed};
+pub use types::lease::Lease;
+pub use types::not_acquired::{InTheWay, NotAcquired};
+pub use types::outcome::{AcquireOutcome, BreakOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply};
+pub use types::request::{Acquire, Claim, Freshness, Renew, Wait};
+pub use types::schedule::{AlreadyDone, JobInTheWay};
+pub use types::terms::AcquireTerms;

@@ -127,6 +127,7 @@ fn target<'a>(modules: &'a BTreeMap<Module, Source>, from: &Module, path: &[Stri
 fn no_more_than_three_files_need_each_other() {
     check("crates/lockstead-raft/src", 200);
     check("crates/lockstead-server/src", 40);
+    check("crates/lockstead-client/src", 200);
 }
 
 /// `least`: so many needs are to be found, or the check sees nothing.

@@ -1,10 +1,11 @@
-//! The rooms of lockstead-raft: which may name which, and which may reach for the machine.
+//! The rooms of lockstead-raft and of lockstead-client: which may name which, and which may reach for the machine.
 
 use std::collections::BTreeSet;
 
 use crate::policy::{code_lines, read, root, sources};
 
 const RAFT: &str = "crates/lockstead-raft/src";
+const CLIENT: &str = "crates/lockstead-client/src";
 
 /// The folders and loose files, from the bottom up. Each names only those before it.
 const ROOMS: [&str; 24] = [
@@ -33,6 +34,10 @@ const ROOMS: [&str; 24] = [
     "replica",
     "sim",
 ];
+
+/// The same for the client.
+const CLIENT_ROOMS: [&str; 10] =
+    ["host", "types", "route", "http", "tries", "tokens", "acquire", "guards", "calls", "admin"];
 
 /// Calls that go past the host. The order of a hash map differs from run to run, so it is entropy too.
 const PAST_THE_HOST: &[&str] = &[
@@ -87,23 +92,25 @@ const EXEMPT: [(&str, &[&str]); 12] = [
 ];
 
 /// Each file of the crate by its path, with its text up to its tests. Files of tests are left out.
-fn files() -> Vec<(String, String)> {
-    let files = sources(RAFT).into_iter().map(|path| {
-        let name = path.strip_prefix(root().join(RAFT)).expect("a file of the crate").to_string_lossy().into_owned();
+fn files(folder: &str) -> Vec<(String, String)> {
+    let files = sources(folder).into_iter().map(|path| {
+        let name = path.strip_prefix(root().join(folder)).expect("a file of the crate").to_string_lossy().into_owned();
         (name, read(&path).split("#[cfg(test)]\nmod tests {").next().unwrap_or_default().to_owned())
     });
     let files: Vec<_> = files.filter(|(name, _)| !name.contains("tests") && !name.ends_with("fakes.rs")).collect();
-    assert!(files.len() > 80, "the source is elsewhere");
+    assert!(files.len() > 60, "the source is elsewhere");
     files
 }
 
-#[test]
-fn a_room_names_only_the_rooms_below_it() {
-    let rank = |room: &str| ROOMS.iter().position(|known| *known == room);
+/// The names of a crate that point upwards. The files that are made of its public names are above all rooms.
+fn upwards(folder: &str, rooms: &[&str]) -> BTreeSet<String> {
+    let rank = |room: &str| rooms.iter().position(|known| *known == room);
     let mut upwards = BTreeSet::new();
-    for (name, text) in files().into_iter().filter(|(name, _)| name != "lib.rs" && name != "compat.rs") {
+    for (name, text) in
+        files(folder).into_iter().filter(|(name, _)| !["lib.rs", "compat.rs", "blocking.rs"].contains(&name.as_str()))
+    {
         let module: Vec<_> = name.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
-        let own = rank(module[0]).unwrap_or_else(|| panic!("{} is missing in ROOMS", module[0]));
+        let own = rank(module[0]).unwrap_or_else(|| panic!("{} is no known room", module[0]));
         let roots = ["crate::".to_owned(), "super::".repeat(module.len())];
         for (_, line) in code_lines(&text) {
             for rest in roots.iter().flat_map(|root| line.split(root.as_str()).skip(1)) {
@@ -115,14 +122,20 @@ fn a_room_names_only_the_rooms_below_it() {
             }
         }
     }
+    upwards
+}
+
+#[test]
+fn a_room_names_only_the_rooms_below_it() {
+    assert_eq!(upwards(CLIENT, &CLIENT_ROOMS), [].into());
     // The host hands out the log's storage, whose interface is written in the terms of the store.
-    assert_eq!(upwards, ["host/mod.rs names store".to_owned()].into());
+    assert_eq!(upwards(RAFT, &ROOMS), ["host/mod.rs names store".to_owned()].into());
 }
 
 #[test]
 fn a_replica_reaches_its_machine_only_through_the_host() {
     let mut found = Vec::new();
-    for (name, text) in files() {
+    for (name, text) in files(RAFT) {
         let exempt = EXEMPT.iter().find(|(start, _)| name.starts_with(start)).map(|(_, calls)| *calls);
         if exempt.is_some_and(<[_]>::is_empty) {
             continue;
@@ -139,4 +152,12 @@ fn a_replica_reaches_its_machine_only_through_the_host() {
         }
     }
     assert_eq!(found, [""; 0]);
+}
+
+/// Programs filter by the targets, which would otherwise change whenever a file moves.
+#[test]
+fn each_log_line_of_the_client_names_its_target() {
+    for (name, text) in files(CLIENT) {
+        assert_eq!(text.matches("tracing::").count(), text.matches("target: \"lockstead_client::").count(), "{name}");
+    }
 }

@@ -1,0 +1,32 @@
+//! Calls about the level of a cluster.
+
+use hyper::StatusCode;
+use lockstead_api::{FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
+
+use crate::calls::client::Client;
+use crate::tries::json::{plan, post, read, refused};
+use crate::types::error::CallError;
+use crate::types::outcome::Reply;
+
+impl Client {
+    /// The level of the cluster, and the version that each member runs now.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome. A node of version 0.1.0 refuses with `not_found`.
+    pub async fn upgrade_status(&self) -> Result<Reply<UpgradeAnswer>, CallError> {
+        self.nodes.ask(UPGRADE_PATH, &[]).await
+    }
+
+    /// Raises the cluster to the highest level of the node that answers. This can't be undone; repeating it is harmless.
+    ///
+    /// # Errors
+    /// [`CallError`]. A refusal with `node_unreachable` names the members that are down or too old.
+    pub async fn finish_upgrade(&self) -> Result<Reply<FinishUpgradeAnswer>, CallError> {
+        let call = post::<FinishUpgradeAnswer>(UPGRADE_FINISH_PATH, &serde_json::Map::new());
+        let decided = self.nodes.tries_of_a_long_call().until_decided(|_| plan(&call)).await?;
+        match decided.response.status {
+            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
+            _ => Err(refused(&decided)),
+        }
+    }
+}

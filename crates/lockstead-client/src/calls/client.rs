@@ -1,0 +1,283 @@
+//! The client, and its calls to acquire, renew, release and look up a lock.
+
+use std::future::pending;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use hyper::StatusCode;
+use lockstead_api::{CLUSTER_PATH, ClusterAnswer, ErrorCode, GET_PATH, HealthAnswer, LockState, Secret};
+use serde::de::DeserializeOwned;
+use tokio::time::timeout;
+
+use crate::acquire::call::{Acquires, Taker};
+#[cfg(unix)]
+use crate::calls::files::directory_of;
+use crate::guards::guard::Guards;
+use crate::guards::keep::LongestKeep;
+use crate::host::endpoint::{Endpoint, EndpointError};
+#[cfg(windows)]
+use crate::host::platform::directory_of;
+use crate::http::credentials::Credentials;
+use crate::http::exchange::{Call, Connection, SendError, Sending};
+use crate::http::protocol::Protocol;
+use crate::tokens::late_releases::Note;
+use crate::tokens::process::Freeing;
+use crate::tokens::release::release_with;
+use crate::tokens::renew::renew_by;
+use crate::tries::json::{get, of_a_read, percent_encoded, plan, read, refused, with_code};
+use crate::tries::nodes::Nodes;
+use crate::tries::series::Decided;
+use crate::types::error::CallError;
+use crate::types::outcome::{AcquireOutcome, ReleaseOutcome, RenewOutcome, Reply};
+use crate::types::request::{Acquire, Freshness, Renew};
+use crate::types::terms::AcquireTerms;
+
+/// How a client behaves.
+#[derive(Clone, Debug)]
+pub struct ClientConfig {
+    /// How long after its wait a call gives up. Default 10 s; more rides out longer trouble, less reports it sooner. A
+    /// request already sent may add up to 6 s, or this length once more if it is shorter: a node without a leader takes
+    /// 5 s to say that nothing was changed.
+    pub timeout: Duration,
+    /// For nodes that speak TLS.
+    pub credentials: Credentials,
+}
+
+impl Default for ClientConfig {
+    fn default() -> Self {
+        Self { timeout: Duration::from_secs(10), credentials: Credentials::default() }
+    }
+}
+
+/// A client of one cluster. Make one with [`Client::connect`], and take locks with [`Client::lock`].
+///
+/// Most programs need no more than that. The other calls are those of the HTTP API, and most of them also return its JSON.
+///
+/// The client follows the leader, goes on to the next endpoint after a failure, and retries what is safe to retry.
+/// Dropping the future of a call withdraws its request: a waiting acquire leaves the queue, and a grant that raced the
+/// drop is given back, unless it has an owner or your own request id.
+///
+/// Renewals, releases and acquires without a wait share a request if they are made at the same time. So one client for all
+/// tasks is much faster than one for each. No call is delayed to fill a batch. If the cluster can't keep up, new
+/// acquires queue in the client, in order.
+///
+/// A clone is cheap, and shares connections and what was learnt about the cluster.
+#[derive(Clone, Debug)]
+pub struct Client {
+    pub(crate) nodes: Nodes,
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) config: ClientConfig,
+    /// Where its guards take locks, if not from a cluster.
+    pub(crate) directory: Option<Arc<Path>>,
+}
+
+/// What the clones of a client have in common, beside connections and routes.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) acquires: Acquires,
+    pub(crate) guards: Guards,
+    pub(crate) longest_keep: LongestKeep,
+    /// Whether a task was warned that it waits for itself.
+    pub(crate) has_warned_of_own_wait: AtomicBool,
+}
+
+impl Client {
+    /// A client of the cluster that these nodes belong to, as in `http://10.0.0.1:7401,http://10.0.0.2:7401`, or of the
+    /// locks of this machine in a directory, as in `file:///var/lock/app`. See [`Endpoint::parse_list`] for the
+    /// forms of an address. For `https://` the environment names the file of the CA and the key: see
+    /// [`Credentials::from_env`]. Connects to nothing yet.
+    ///
+    /// # Errors
+    /// The first address or file that can't be used.
+    pub fn connect(endpoints: &str) -> Result<Self, EndpointError> {
+        if let Some(directory) = directory_of(endpoints)? {
+            return Ok(Self { directory: Some(directory.into()), ..Self::new(Vec::new(), ClientConfig::default()) });
+        }
+        let endpoints = Endpoint::parse_list(endpoints)?;
+        let credentials = Credentials::from_env(&endpoints)?;
+        Ok(Self::new(endpoints, ClientConfig { credentials, ..ClientConfig::default() }))
+    }
+
+    /// A client that knows these nodes. Unless it trusts the CAs of the system, it learns of others as leaders. Connects to
+    /// nothing yet.
+    #[must_use]
+    pub fn new(endpoints: Vec<Endpoint>, config: ClientConfig) -> Self {
+        let nodes = Nodes::new(endpoints, &config.credentials, config.timeout);
+        let chores = Arc::default();
+        let shared = Shared {
+            acquires: Acquires::new(nodes.clone(), Arc::clone(&chores)),
+            guards: Guards::new(chores),
+            longest_keep: LongestKeep::default(),
+            has_warned_of_own_wait: AtomicBool::new(false),
+        };
+        Self { nodes, shared: Arc::new(shared), config, directory: None }
+    }
+
+    /// The nodes it was given.
+    #[must_use]
+    pub fn endpoints(&self) -> &[Endpoint] {
+        self.nodes.router.endpoints()
+    }
+
+    /// The acquire call of the HTTP API. Unlike [`crate::Lock::try_acquire`], it can wait for a bare token, and it
+    /// returns the node's JSON. [`Reply::granted`] gives the grant, or says which lock is in the way.
+    ///
+    /// It tries for [`Acquire::wait`] + [`crate::ClientConfig::timeout`]. All tries carry one request id and the time
+    /// already waited, so a lost response costs neither the grant nor the place in the queue.
+    ///
+    /// If a try has no definite answer, or this call is dropped, the request is cancelled, so that it leaves no lock behind.
+    /// With an [`Acquire::owner`] or an [`Acquire::request_id`] a grant is kept, because the same request gets it again.
+    /// If that is a hold whose release by this process has no answer, the call repeats the release and acquires again.
+    ///
+    /// # Errors
+    /// [`CallError`]; an unknown outcome names a request id for the next call. Terms that don't go together are a
+    /// [`CallError::BadRequest`], and nothing is sent.
+    pub async fn acquire_with(
+        &self,
+        request: &Acquire,
+        terms: &AcquireTerms,
+    ) -> Result<Reply<AcquireOutcome>, CallError> {
+        self.acquire_with_unless(request, terms, pending()).await?.ok_or_else(CallError::shut_down)
+    }
+
+    /// As [`Client::acquire_with`], for a program that may be about to exit. If `given_up` ends first, this returns `None`,
+    /// but only after it has given back a grant that raced the cancellation.
+    ///
+    /// # Errors
+    /// As of [`Client::acquire_with`].
+    pub async fn acquire_with_unless(
+        &self,
+        request: &Acquire,
+        terms: &AcquireTerms,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+        terms.check(request)?;
+        self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Caller, given_up).await
+    }
+
+    /// Ends a hold. If another try may have done so, "not holder" counts as released. Guards of this process that have the
+    /// token are lost.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn release(&self, name: &str, token: impl Into<Secret>) -> Result<Reply<ReleaseOutcome>, CallError> {
+        let token = token.into();
+        let _freeing = Freeing::begin(name, token.clone());
+        let note = Note::of(name, &token, None);
+        let reply = release_with(&self.nodes, name, token, None).await;
+        note.settle(&reply);
+        reply
+    }
+
+    /// Prolongs a hold.
+    ///
+    /// # Errors
+    /// [`CallError`].
+    pub async fn renew(&self, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
+        self.renew_boxed(request).await
+    }
+
+    #[inline(never)]
+    fn renew_boxed<'a>(&'a self, request: &'a Renew) -> BoxFuture<'a, Result<Reply<RenewOutcome>, CallError>> {
+        Box::pin(renew_by(self.nodes.tries(), request))
+    }
+
+    /// Says who holds a lock and who waits for it, and on which terms; `None` if nobody does.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn lock_state(&self, name: &str, freshness: Freshness) -> Result<Reply<Option<LockState>>, CallError> {
+        self.look_up(name, freshness).await
+    }
+
+    pub(crate) async fn look_up<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        freshness: Freshness,
+    ) -> Result<Reply<Option<T>>, CallError> {
+        let call = get::<T>(get_path(name, freshness));
+        let decided = self.nodes.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
+        let outcome = match decided.response.status {
+            StatusCode::OK => Some(read(&decided)?),
+            StatusCode::NOT_FOUND => with_code(&decided, ErrorCode::NotHeld, None)?,
+            _ => return Err(refused(&decided)),
+        };
+        Ok(Reply { outcome, body: decided.response.body })
+    }
+
+    /// The cluster as the first node that answers sees it.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn cluster(&self) -> Result<Reply<ClusterAnswer>, CallError> {
+        let call = get::<ClusterAnswer>(CLUSTER_PATH.to_owned());
+        let decided = self.nodes.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
+        cluster_reply(&decided)
+    }
+
+    /// The cluster as one node sees it, by one try within `time_max`.
+    ///
+    /// # Errors
+    /// [`CallError`], never an unknown outcome.
+    pub async fn cluster_at(&self, endpoint: &Endpoint, time_max: Duration) -> Result<Reply<ClusterAnswer>, CallError> {
+        cluster_reply(&self.one_try(endpoint, CLUSTER_PATH, time_max).await?)
+    }
+
+    /// Why one node is not ready to serve, in its own words, by one try within `time_max`; `None` if it is.
+    ///
+    /// # Errors
+    /// [`CallError::Unreachable`], or [`CallError::NotUnderstood`].
+    pub async fn unready_at(
+        &self,
+        endpoint: &Endpoint,
+        time_max: Duration,
+    ) -> Result<Reply<Option<String>>, CallError> {
+        let decided = self.one_try(endpoint, "/readyz", time_max).await?;
+        let health: HealthAnswer = read(&decided)?;
+        let outcome = (decided.response.status != StatusCode::OK).then(|| health.message.unwrap_or_default());
+        Ok(Reply { outcome, body: decided.response.body })
+    }
+
+    async fn one_try(&self, endpoint: &Endpoint, path: &str, time_max: Duration) -> Result<Decided, CallError> {
+        let sending = Sending::new(Connection::Pooled, time_max);
+        let why = match self.nodes.exchange.send(endpoint, &Call::get_any(path.to_owned()), None, &sending).await {
+            Ok(response) => {
+                return Ok(Decided { response, endpoint: endpoint.clone(), left_copy: false, others: Vec::new() });
+            }
+            Err(SendError::NotHttp) => {
+                timeout(time_max, Protocol::at(endpoint)).await.unwrap_or(Protocol::Other).advice().to_owned()
+            }
+            Err(error) => error.to_string(),
+        };
+        Err(CallError::Unreachable { last: format!("{endpoint}: {why}") })
+    }
+}
+
+fn cluster_reply(decided: &Decided) -> Result<Reply<ClusterAnswer>, CallError> {
+    match decided.response.status {
+        StatusCode::OK => Ok(Reply { outcome: read(decided)?, body: decided.response.body.clone() }),
+        _ => Err(refused(decided)),
+    }
+}
+
+fn get_path(name: &str, freshness: Freshness) -> String {
+    let consistency = match freshness {
+        Freshness::Linearizable => "linearizable",
+        Freshness::Stale => "stale",
+    };
+    format!("{GET_PATH}?name={}&consistency={consistency}", percent_encoded(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_name_survives_in_a_query() {
+        assert_eq!(percent_encoded("a/b c%2F+&\n\0é~"), "a%2Fb%20c%252F%2B%26%0A%00%C3%A9~");
+        assert_eq!(get_path("..", Freshness::Stale), "/v1/locks/get?name=..&consistency=stale");
+    }
+}

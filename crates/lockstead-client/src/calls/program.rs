@@ -1,0 +1,52 @@
+//! The calls that only the `lockstead` program makes. They are hidden, and no part of this library's interface.
+
+use hyper::StatusCode;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::acquire::call::Taker;
+use crate::calls::client::Client;
+use crate::tries::json::{plan, post, read, refused};
+use crate::types::error::CallError;
+use crate::types::outcome::{AcquireOutcome, Reply};
+use crate::types::request::Acquire;
+use crate::types::terms::AcquireTerms;
+
+impl Client {
+    /// As [`Client::acquire_with_unless`], but an unknown outcome names the request id that was sent, and does not cancel it.
+    #[doc(hidden)]
+    pub async fn acquire_for_command(
+        &self,
+        request: &Acquire,
+        terms: &AcquireTerms,
+        given_up: impl Future<Output = ()>,
+    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+        terms.check(request)?;
+        self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Command, given_up).await
+    }
+
+    /// Posts a change that is safe to repeat.
+    #[doc(hidden)]
+    pub async fn post_to<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        body: &impl Serialize,
+    ) -> Result<Reply<T>, CallError> {
+        let call = post::<T>(path, body);
+        let decided = self.nodes.tries().until_decided(|_| plan(&call)).await?;
+        match decided.response.status {
+            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
+            _ => Err(refused(&decided)),
+        }
+    }
+
+    /// Reads from a route.
+    #[doc(hidden)]
+    pub async fn get_from<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        query: &[(&str, &str)],
+    ) -> Result<Reply<T>, CallError> {
+        self.nodes.ask(path, query).await
+    }
+}

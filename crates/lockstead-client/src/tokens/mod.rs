@@ -1,0 +1,10 @@
+//! The calls that [`renew`] and [`release`] a token, and what this process knows about its tokens.
+//!
+//! Several clients can have one token. So [`process`] knows the [`standing`] of all guards, and [`late_releases`] all
+//! releases without an answer.
+
+pub(crate) mod late_releases;
+pub(crate) mod process;
+pub(crate) mod release;
+pub(crate) mod renew;
+pub(crate) mod standing;
