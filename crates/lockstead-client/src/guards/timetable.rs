@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use lockstead_api::BATCH_OPERATIONS_MAX;
 
-use crate::http::batches::BYTES_MAX;
+use crate::http::batch_request::BYTES_MAX;
 
 /// A renewal that is due takes along those that are due within a beat, which is this part of their TTL.
 const BEATS_PER_TTL: u32 = 64;

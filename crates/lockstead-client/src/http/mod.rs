@@ -2,6 +2,7 @@
 //! [`lanes`], and go as [`batches`].
 
 pub(crate) mod batch_reply;
+pub(crate) mod batch_request;
 pub(crate) mod batches;
 pub(crate) mod body;
 pub(crate) mod credentials;

@@ -64,10 +64,7 @@ impl Transport<'_> {
             Ok(response) => response,
             Err(error) => return Err(Box::pin(self.explain(endpoint, error)).await),
         };
-        self.learn_cluster(&response)?;
-        if let Some(leader) = &response.leader {
-            self.router.learn_leader(leader);
-        }
+        self.learn(&response)?;
         if let Some(failure) = failure_in(&response, &plan.call, cluster) {
             return Err(failure);
         }
@@ -170,7 +167,7 @@ impl Transport<'_> {
         Ok(response)
     }
 
-    async fn explain(self, endpoint: &Endpoint, error: SendError) -> Failure {
+    pub(crate) async fn explain(self, endpoint: &Endpoint, error: SendError) -> Failure {
         match error {
             SendError::NotSent(why) => Failure::NotSent(why),
             SendError::HeldBack => Failure::NoQuorum(error.to_string()),
@@ -188,7 +185,16 @@ impl Transport<'_> {
         if self.router.cluster().is_some() { CLOSED.to_owned() } else { SendError::Closed.to_string() }
     }
 
-    pub(crate) fn learn_cluster(self, response: &Response) -> Result<(), Failure> {
+    /// Takes in the cluster and the leader that a response names.
+    pub(crate) fn learn(self, response: &Response) -> Result<(), Failure> {
+        self.learn_cluster(response)?;
+        if let Some(leader) = &response.leader {
+            self.router.learn_leader(leader);
+        }
+        Ok(())
+    }
+
+    fn learn_cluster(self, response: &Response) -> Result<(), Failure> {
         let Some(found) = &response.cluster else { return Ok(()) };
         let expected = self.router.learn_cluster(found);
         if expected == &**found {

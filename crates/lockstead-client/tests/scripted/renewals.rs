@@ -181,3 +181,25 @@ async fn all_guards_of_a_batch_are_lost_if_it_reaches_another_cluster() {
     assert!(guards.iter().all(|guard| guard.lost_reason() == Some(LostReason::WrongCluster)));
     assert_eq!(batches(&other), [10]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn renewals_go_on_after_a_log_handler_has_panicked() {
+    let _held = hold_time();
+    let unplug = Arc::default();
+    let first = node(&unplug, |_| error(503, "no_leader")).await;
+    let next = node(&unplug, |count| say(200, &renewed(count))).await;
+    let has_panicked = Arc::new(AtomicBool::new(false));
+    let told = Arc::clone(&has_panicked);
+    let broken = move || {
+        assert!(told.swap(true, Ordering::Relaxed), "the handler fails once");
+        std::io::sink()
+    };
+    let handler = tracing_subscriber::fmt().with_env_filter("lockstead_client=debug").with_writer(broken).finish();
+    let _logging = tracing::subscriber::set_default(handler);
+    let guards = backlog(&client(&[&first.endpoint, &next.endpoint]), (&first, &unplug), 50).await;
+    while !are_renewed(&guards) {
+        assert!(guards[0].is_held());
+        advance(Duration::from_millis(1)).await;
+    }
+    assert!(has_panicked.load(Ordering::Relaxed));
+}
