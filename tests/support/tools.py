@@ -232,3 +232,4 @@ NODE_PACKAGES = Npm(
     *("node-cron@4.6.0", "prettier@3.10.3", "typescript@7.1.2", "typescript5@npm:typescript@5.9.3"),
 )
 PROMETHEUS = Unpacked("prometheus")
+SSHD = Unpacked("openssh-server", "openssh-sftp-server")
