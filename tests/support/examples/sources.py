@@ -53,4 +53,6 @@ def write_command(example: Example, folder: Path) -> Program:
         (folder / name).chmod(0o755)
     # A command that goes on for ever has to get the signal that ends it.
     replace_shell = "exec " if "--repeat" in command else ""
-    return Program(folder, ["sh", "-ec", f'PATH="$PWD:$PATH"; {replace_shell}{command}'])
+    words = ["sh", "-ec", f'PATH="$PWD:$PATH"; {replace_shell}{command}']
+    build = ["git", "init", "--quiet"] if "$(git " in command else []
+    return Program(folder, words, build, {"CI_PIPELINE_ID": "1042"})
