@@ -60,7 +60,7 @@ FACTORS = OPTIONS | {
         "terminal",
     ),
     "ending": ("succeeds", *FAILURES, *STOPPED, *UNSTARTABLE),
-    "leftover": (None, "child", "daemon", "agent"),
+    "leftover": (None, "child", "daemon", "agent", "shared-daemon"),
     "signal": (None, "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", *INTERRUPTIONS),
     "warning": (None, "misspelt-variable", "name-after-dashes", "uneven-step"),
     # Somebody else has the lock. A rival that yields releases it once exec waits.

@@ -54,7 +54,7 @@ def signalled_run(row):
 
 
 def spares_leftover(row):
-    return bool(row["leave"]) and row["leftover"] == "daemon"
+    return row["leftover"] == "shared-daemon" or (bool(row["leave"]) and row["leftover"] == "daemon")
 
 
 def leftover_is_work(row):

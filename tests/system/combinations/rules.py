@@ -89,7 +89,7 @@ def nothing_is_stopped_without_a_reason(trial, row):
         if run.has_unfinished_work and row["drain"] != "100ms":
             yield f"the {row['leftover']} of run {number} was not awaited"
         if run.leftover and plan.spares_leftover(row) and run not in trial.survivors:
-            yield f"the daemon of run {number} was stopped despite --leave"
+            yield f"the {row['leftover']} of run {number} was stopped, but should live on"
 
 
 def no_lock_or_process_is_left(trial, row):

@@ -12,7 +12,7 @@ from tests.system.combinations.puppet import PATIENCE_S, Gone, Puppet
 
 # The time that exec gets to do something wrong, such as killing a job that cleans up. A correct exec passes with any.
 WATCH_S = 0.2
-LEFTOVER_NAMES = {"child": "step", "daemon": DAEMON, "agent": "ssh-agent"}
+LEFTOVER_NAMES = {"child": "step", "daemon": DAEMON, "agent": "ssh-agent", "shared-daemon": "gpg-agent"}
 
 
 @dataclass
