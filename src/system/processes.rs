@@ -31,6 +31,12 @@ pub(crate) struct Process {
     pub(crate) is_zombie: bool,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PipeEnd {
+    Read,
+    Write,
+}
+
 impl Process {
     /// All processes that `/proc` shows.
     pub(crate) fn all() -> Vec<Self> {
@@ -68,18 +74,20 @@ impl Process {
         self.id.as_raw_pid().cast_unsigned() == id || ids.split_whitespace().any(|it| it.parse() == Ok(id))
     }
 
-    /// Whether `other` writes to its stdin and reads from its stdout, through pipes.
+    /// Whether `other` writes to its stdin and reads its output, through pipes. `ssh -W` moves its output away from stdout.
     pub(crate) fn is_coprocess_of(&self, other: &Self) -> bool {
-        // The permissions of such a link tell which end of the pipe it is.
-        let pipe_at = |link: PathBuf| {
-            let pipe = fs::read_link(&link).ok().filter(|target| target.to_string_lossy().starts_with("pipe:"))?;
-            Some((pipe, link.symlink_metadata().ok()?.permissions().readonly()))
-        };
-        ["fd/0", "fd/1"].into_iter().all(|stream| {
-            let Some((pipe, is_read_end)) = pipe_at(file(self.id, stream)) else { return false };
-            let far_end = Some((pipe, !is_read_end));
-            fs::read_dir(file(other.id, "fd")).into_iter().flatten().flatten().any(|it| pipe_at(it.path()) == far_end)
-        })
+        fs::read_link(file(self.id, "fd/0")).is_ok_and(|stdin| other.pipes(PipeEnd::Write).contains(&stdin))
+            && !self.pipes(PipeEnd::Write).is_disjoint(&other.pipes(PipeEnd::Read))
+    }
+
+    /// The pipes of which it has this end.
+    fn pipes(&self, end: PipeEnd) -> HashSet<PathBuf> {
+        let links = fs::read_dir(file(self.id, "fd")).into_iter().flatten().flatten();
+        // The permissions of such a link are those with which its file is open.
+        let of_end =
+            links.filter(|it| it.metadata().is_ok_and(|it| it.permissions().readonly() == (end == PipeEnd::Read)));
+        let targets = of_end.filter_map(|link| fs::read_link(link.path()).ok());
+        targets.filter(|target| target.to_string_lossy().starts_with("pipe:")).collect()
     }
 
     /// Whether it has a descriptor with a lock on this file.

@@ -104,7 +104,7 @@ fn member(id: NodeId, role: MemberRole, reachable: Option<bool>, lag: Option<u64
 
 /// The values of the gauges that are asked of the node at each scrape.
 async fn gauges(server: &Server) -> Vec<String> {
-    const COUNTED_ELSEWHERE: [&str; 16] = [
+    const COUNTED_ELSEWHERE: [&str; 17] = [
         "lockstead_build_info",
         "lockstead_peer_info",
         "lockstead_http_",
