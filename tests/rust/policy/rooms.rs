@@ -103,8 +103,8 @@ fn files(folder: &str) -> Vec<(String, String)> {
 }
 
 /// The names of a crate that point upwards. The files that are made of its public names are above all rooms.
-fn upwards(folder: &str, rooms: &[&str]) -> BTreeSet<String> {
-    let rank = |room: &str| rooms.iter().position(|known| *known == room);
+fn upwards(folder: &str, order: &[&str]) -> BTreeSet<String> {
+    let rank = |room: &str| order.iter().position(|known| *known == room);
     let mut upwards = BTreeSet::new();
     for (name, text) in
         files(folder).into_iter().filter(|(name, _)| !["lib.rs", "compat.rs", "blocking.rs"].contains(&name.as_str()))

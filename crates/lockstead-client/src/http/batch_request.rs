@@ -61,10 +61,8 @@ impl BatchRequest {
         self.body.extend_from_slice(b"]}");
         let call = Call { method: Method::POST, body: self.body.into(), ..Call::get_any(BATCH_PATH) };
         let sent = Instant::now();
-        let cluster = router.cluster();
-        let result = exchange.send(endpoint, &call, cluster, sending).await;
+        let result = exchange.send(endpoint, &call, router.cluster(), sending).await;
         if let Ok(response @ Response { status: StatusCode::OK, .. }) = &result
-            && (response.cluster.is_some() || cluster.is_none())
             && let Some(BatchAnswer { answers, .. }) = object(&response.body)
             && answers.len() == self.operations
         {

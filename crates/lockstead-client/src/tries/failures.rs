@@ -127,6 +127,10 @@ impl Failures {
         router.endpoints().iter().all(passes)
     }
 
+    pub(crate) fn never_warn(&mut self) {
+        self.has_warned = true;
+    }
+
     /// Logs one warning per call if its failures last for a second. A change of leader takes half a second, and needs
     /// no warning.
     pub(crate) fn warn_if_lasting(&mut self, router: &Router) {
