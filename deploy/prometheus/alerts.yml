@@ -100,6 +100,16 @@ groups:
           summary: "{{ $labels.cluster }}: the Lockstead nodes belong to separate clusters, which can grant the same lock"
           runbook: docs/operations.md#separate-clusters
 
+      - alert: LocksteadFailedCheck
+        expr: |
+          sum by (cluster) (increase(lockstead_failed_checks_total{job="lockstead"}[1h])) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.cluster }}: the leader has refused a wrong grant or renewal of its own; this is a bug"
+          runbook: docs/operations.md#a-failed-check
+
       - alert: LocksteadMemberUnreachable
         # Known to the leader: also of a node that Prometheus reaches, and of one that it was never told of.
         expr: |

@@ -1419,3 +1419,19 @@ tests:
             exp_annotations:
               summary: "main: programs seem to wait for each other's locks; possible deadlocks: 1"
               runbook: docs/operations.md#possible-deadlocks
+
+  - name: one check of a grant fails
+    interval: 15s
+    input_series:
+      - series: lockstead_failed_checks_total{job="lockstead", cluster="main", instance="a:1"}
+        values: "0x2 1x9"
+      - series: lockstead_failed_checks_total{job="lockstead", cluster="sound", instance="b:1"}
+        values: "0x12"
+    alert_rule_test:
+      - alertname: LocksteadFailedCheck
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {cluster: main, severity: critical}
+            exp_annotations:
+              summary: "main: the leader has refused a wrong grant or renewal of its own; this is a bug"
+              runbook: docs/operations.md#a-failed-check

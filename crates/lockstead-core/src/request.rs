@@ -355,6 +355,8 @@ pub enum Outcome {
     Superseded(LockKey, Box<Sequenced>),
     /// As `GotPart`, for a lock with notes or after a change of them. The lock may be free.
     GotNoted(LockView, Unshown, Box<LockNotes>),
+    /// The leader has checked its own decision, and found this fault. It is a bug. Nothing was changed.
+    FailedCheck(String),
 }
 
 /// What there may only be so much of.
@@ -389,6 +391,7 @@ impl Outcome {
         let plain = TermsView::default();
         let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
         let is_old = match self {
+            Self::FailedCheck(_) => return Level::FIVE,
             Self::Cancelled
             | Self::CancelNoted
             | Self::Paused(..)

@@ -105,6 +105,8 @@ pub enum Outcome {
     Superseded(LockKey, Box<Sequenced>),
     #[serde(skip)]
     GotNoted(crate::LockView, Unshown, Box<LockNotes>),
+    #[serde(skip)]
+    FailedCheck(String),
 }
 
 #[derive(Serialize, Deserialize)]

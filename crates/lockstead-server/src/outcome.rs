@@ -117,6 +117,11 @@ pub(crate) fn body_of(
         }
         Outcome::GaveBack | Outcome::CancelNoted => return Ok(encoded(&serde_json::Map::new())),
         Outcome::KeyChanged => return Ok(encoded(&KeyAnswer { key: name.to_owned() })),
+        // Every client knows this code as "nothing was changed: try again".
+        Outcome::FailedCheck(why) => ErrorBody::new(
+            ErrorCode::NoLeader,
+            format!("a bug: the leader has refused a wrong decision of its own: {why}"),
+        ),
         Outcome::KeyRefused(refusal) => ErrorBody::key_refused(refusal),
         Outcome::Denied(denied) => ErrorBody::denied(denied, Target::Lock(name)),
         Outcome::DeniedFurther { verb, lock: Some(lock) } => {

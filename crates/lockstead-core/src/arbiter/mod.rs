@@ -23,6 +23,7 @@
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
 //! | `notes.rs` | pauses and sequence numbers |
 //! | `reserve.rs` | the room for other API keys, once one has filled a limit |
+//! | `crosscheck.rs` | a second, independent check of each grant and renewal |
 //! | `claims.rs` | the claimed fences |
 //! | `count.rs` | the figures for the metrics and for `top` |
 //! | `pending.rs`, `ends.rs` | the pending requests and their order, in which none passes the end of its hold |
@@ -52,6 +53,7 @@ mod acquire;
 mod cancel;
 mod claims;
 mod count;
+mod crosscheck;
 mod decide;
 mod ends;
 mod jobs;
@@ -84,6 +86,7 @@ use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
 use cancel::CancelledIds;
 use claims::Claims;
+use crosscheck::Crosscheck;
 use decide::RoundBuilder;
 use overlay::{InFlight, Overlay};
 use pass::{Pass, Passes};
@@ -213,6 +216,7 @@ pub struct Arbiter {
     queues: Queues,
     passes: Passes,
     in_flight: InFlight,
+    crosscheck: Crosscheck,
     /// The index of the last entry that the table is known to have applied.
     applied_index: u64,
     /// The claimed fences: see invariant 4.
@@ -244,6 +248,7 @@ impl Arbiter {
             queues: Queues::default(),
             passes: Passes::default(),
             in_flight: InFlight::default(),
+            crosscheck: Crosscheck::default(),
             applied_index: 0,
             claims: Claims::default(),
             cancelled_ids: CancelledIds::default(),
@@ -300,6 +305,7 @@ impl Arbiter {
     ) -> Round {
         assert!(now.lease >= table.time(), "invariant 6 of the arbiter: lease time fell behind the table");
         self.withdrawn.clear();
+        self.crosscheck.begin_round();
         self.has_work_left = false;
         self.cancelled_ids.forget_old(now.local);
         for (lock, freed) in std::mem::take(&mut self.freed_by_withdrawals) {
@@ -332,12 +338,14 @@ impl Arbiter {
     pub fn appended(&mut self, round: &mut Round, index: u64) {
         round.undo = Vec::new();
         self.in_flight.push(index, std::mem::take(&mut round.changes));
+        self.crosscheck.appended(index);
     }
 
     /// Notes that the table has applied the log up to `index`, so that the arbiter can forget those entries.
     pub fn applied(&mut self, index: u64) {
         self.applied_index = index;
         self.in_flight.drop_applied(index);
+        self.crosscheck.applied(index);
     }
 
     /// Undoes the last round, whose entry is certain never to be applied. Its requests are pending or waiting again, as before

@@ -98,10 +98,14 @@ impl RoundBuilder<'_> {
             if step.change.is_some() && before.is_some_and(|hold| !hold.is_of(key)) {
                 return Err(Outcome::OtherKey);
             }
+            if let Some(before) = before.filter(|_| step.change.is_some()) {
+                self.arbiter.crosscheck.check_in_force(self.view.table(), before)?;
+            }
             if let Some(Change::Take(ttl, labels)) = &step.change {
                 fences += 1;
                 places += u64::from(before.is_none());
                 let hold = self.redis_hold(swap, &step.lock, (*ttl, labels), key);
+                self.arbiter.crosscheck.check_grant(self.view.table(), &hold, before.filter(|it| it.is_redis()))?;
                 bytes += Record::restated_bytes(&hold).saturating_sub(before.map_or(0, Record::restated_bytes));
                 latches += u64::from(hold.is_latch());
             }

@@ -53,6 +53,7 @@ pub(crate) struct ReplicaMetrics {
     locks_max: Gauge,
     bytes_max: Gauge,
     expiries: Counter,
+    failed_checks: Counter,
     pub(crate) give_backs: Counter,
     pub(crate) terms_led: Counter,
     pub(crate) leader_changes: Counter,
@@ -114,6 +115,7 @@ impl ReplicaMetrics {
             locks_max,
             bytes_max,
             expiries: Counter::default(),
+            failed_checks: Counter::default(),
             give_backs: Counter::default(),
             terms_led: Counter::default(),
             leader_changes: Counter::default(),
@@ -145,6 +147,13 @@ impl ReplicaMetrics {
             }
             Outcome::GaveBack => {
                 self.give_backs.inc();
+                return;
+            }
+            Outcome::FailedCheck(why) => {
+                // Clients repeat the request, and must not flood the log.
+                if (self.failed_checks.inc() + 1).is_power_of_two() {
+                    tracing::error!("a bug: this leader has refused a wrong decision of its own: {why}");
+                }
                 return;
             }
             Outcome::Held(held) if is_continued && !held.is_done => return,
@@ -196,6 +205,7 @@ impl ReplicaMetrics {
         registry.register("bytes_max", text, self.bytes_max.clone());
         registry.register("expiries", "Locks that expired, except kept and broken ones", self.expiries.clone());
         registry.register("give_backs", "Give-backs decided", self.give_backs.clone());
+        registry.register("failed_checks", "Wrong decisions that this leader refused", self.failed_checks.clone());
         registry.register("terms_led", "Terms in which this node led", self.terms_led.clone());
         registry.register("offices", "The old name of terms_led", self.terms_led.clone());
         registry.register("leader_changes", "Changes of leader seen by this node", self.leader_changes.clone());

@@ -351,6 +351,7 @@ fn changes_of_notes_and_their_outcomes_lie_in_these_bytes() {
         (Outcome::Superseded(lock(), Box::new(last)), format!("1b {LOCK} 06 07 08 00 00")),
         (Outcome::GotNoted(LockView::default(), Unshown::default(), Box::default()), "1c 0000 0000 00".to_owned()),
         (Outcome::LimitExceeded { what: Limited::SequencesOfKey, limit: 1, current: 2 }, "02 09 01 02".to_owned()),
+        (Outcome::FailedCheck("w".to_owned()), "1d 0177".to_owned()),
     ] {
         check_equal(&PeerAnswer::decided(outcome, 5), &format!("0e {bytes} 05"));
     }

@@ -57,6 +57,7 @@ impl Reply {
             | Outcome::OtherKey
             | Outcome::Cancelled
             | Outcome::CancelNoted
+            | Outcome::FailedCheck(_)
             | Outcome::Paused(..)
             | Outcome::Superseded(..)
             | Outcome::GotNoted(..)

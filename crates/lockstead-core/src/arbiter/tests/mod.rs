@@ -16,6 +16,7 @@ mod script_bounds;
 mod script_cancel;
 mod script_chains;
 mod script_cooldown;
+mod script_crosscheck;
 mod script_figures;
 mod script_holds;
 mod script_in_flight;
@@ -445,6 +446,7 @@ impl Script {
             Token(made.to_be_bytes())
         });
         let printed = show_round(&round);
+        assert!(!round.answers.iter().any(|answer| matches!(answer.outcome, Outcome::FailedCheck(_))), "{printed:?}");
         assert_eq!(round.restated, printed.iter().map(|line| line.matches("again ").count() as u64).sum::<u64>());
         for answer in &round.answers {
             if let Some(grant) = answer.outcome.grant() {
