@@ -19,9 +19,8 @@ from pathlib import Path
 from tests.support.expect import PATIENCE, eventually
 from tests.support.name_server import NameServer
 from tests.support.sandbox import SANDBOX_TOOLS, Sandbox, sandboxed
-from tests.support.tools import Debian, Unpacked
+from tests.support.tools import SSHD, Debian
 
-SSHD = Unpacked("openssh-server", "openssh-sftp-server")
 HOST_TOOLS = *SANDBOX_TOOLS, SSHD, Debian("pgrep=procps", "scp=openssh-client", "strip=binutils", "systemctl=systemd")
 
 NAME_SERVER = "192.0.2.254"

@@ -195,6 +195,8 @@ async fn renewals_go_on_after_a_log_handler_has_panicked() {
         std::io::sink()
     };
     let handler = tracing_subscriber::fmt().with_env_filter("lockstead_client=debug").with_writer(broken).finish();
+    // With only one subscriber in the process, tracing lets another test's thread switch a log line off for all.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
     let _logging = tracing::subscriber::set_default(handler);
     let guards = backlog(&client(&[&first.endpoint, &next.endpoint]), (&first, &unplug), 50).await;
     while !are_renewed(&guards) {

@@ -28,8 +28,8 @@ fn a_grant_that_does_not_fit_is_refused() {
         ("get K", "acquire - K", "acquire - K seq=1", Some(2)),
         ("get K", "acquire - K", "acquire - J+K shared", Some(2)),
         ("get K", "acquire - K shared", "swap a K,free,take=500", Some(2)),
-        ("acquire - K limit=2", "acquire - K limit=5", "acquire - K limit=5", Some(3)),
-        ("acquire - K limit=3", "acquire - K limit=5", "acquire - K limit=5", None),
+        ("acquire - K of=2", "acquire - K of=5", "acquire - K of=5", Some(3)),
+        ("acquire - K of=3", "acquire - K of=5", "acquire - K of=5", None),
     ] {
         let expected = permits.map(|it| format!("{it} permits of \"K\" would be taken, with a limit of {}", it - 1));
         assert_eq!(fault(applied, in_flight, last, 1), expected, "{last}");
