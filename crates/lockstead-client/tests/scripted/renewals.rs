@@ -191,7 +191,10 @@ async fn renewals_go_on_after_a_log_handler_has_panicked() {
     let has_panicked = Arc::new(AtomicBool::new(false));
     let told = Arc::clone(&has_panicked);
     let broken = move || {
-        assert!(told.swap(true, Ordering::Relaxed), "the handler fails once");
+        if !told.swap(true, Ordering::Relaxed) {
+            // Unlike `panic!`, this spends no second of CPU on a backtrace.
+            std::panic::resume_unwind(Box::new("the handler fails once"));
+        }
         std::io::sink()
     };
     let handler = tracing_subscriber::fmt().with_env_filter("lockstead_client=debug").with_writer(broken).finish();
