@@ -71,7 +71,7 @@ const PAST_THE_HOST: &[&str] = &[
 ];
 
 /// The files that may make such calls, by the beginning of their paths, and the calls. An empty list allows all.
-const EXEMPT: [(&str, &[&str]); 12] = [
+const EXEMPT: [(&str, &[&str]); 11] = [
     // These are the real host.
     ("host/", &[]),
     ("store/disk/", &[]),
@@ -84,7 +84,6 @@ const EXEMPT: [(&str, &[&str]); 12] = [
     ("identity/migrate.rs", &[]),
     ("identity/offline.rs", &[]),
     ("lifecycle/recover.rs", &["local_files", "Host::real"]),
-    ("store/first.rs", &["local_files"]),
     ("compat.rs", &["SystemClock"]),
     // `Replica::open` chooses the real host, and reads the planted bug.
     ("replica/start.rs", &["Tcp", "tokio::net", "Host::real"]),

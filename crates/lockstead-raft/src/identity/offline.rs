@@ -1,4 +1,6 @@
-//! Access to a data directory without a running replica, as checks and recovery need it. It uses the real file system.
+//! Access to a data directory without a running replica, as checks and recovery need it.
+//!
+//! A directory is reopened on the real file system. The steps of a recovery use the files of any host.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +13,7 @@ use super::{
     FILE, HOME_PREFIX, Identity, LOG_DIR, OWN_DIR, SNAPSHOT_DIR, SetClusterError, is_used, make_home, migrate,
 };
 use crate::error::OpenError;
-use crate::host::local_files::{LocalFiles, check_private, sync_dir};
+use crate::host::local_files::{LocalFiles, check_private};
 use crate::host::{Files as _, Host};
 
 /// Whether a data directory has been a node's: one that has is never founded, restored or joined anew.
@@ -69,21 +71,19 @@ impl Identity {
         self.remove_unused_homes().map_err(OpenError::at(&self.dir))?;
         let name = format!("{HOME_PREFIX}{cluster}");
         let dir = self.dir.join(&name);
-        make_home(&LocalFiles::default(), &dir)?;
-        sync_dir(&dir).and_then(|()| sync_dir(&self.dir)).map_err(OpenError::at(&self.dir))?;
+        // This makes the name of the home durable, which `make_home` does only for the directories within it.
+        self.files.create_dir_all(&dir).map_err(OpenError::at(&dir))?;
+        make_home(&*self.files, &dir)?;
         Ok(LogHome { name, snapshot_dir: dir.join(SNAPSHOT_DIR) })
     }
 
     /// A home with an empty log was never moved to.
     fn remove_unused_homes(&self) -> io::Result<()> {
-        for item in std::fs::read_dir(&self.dir)? {
-            let item = item?;
-            let is_home = item.file_name().to_string_lossy().starts_with(HOME_PREFIX);
-            if is_home
-                && self.home.as_deref() != item.file_name().to_str()
-                && !is_used(&LocalFiles::default(), &item.path().join(LOG_DIR))?
-            {
-                std::fs::remove_dir_all(item.path())?;
+        for path in self.files.list(&self.dir)? {
+            let name = path.file_name().unwrap_or_default();
+            let is_home = name.to_string_lossy().starts_with(HOME_PREFIX);
+            if is_home && self.home.as_deref() != name.to_str() && !is_used(&*self.files, &path.join(LOG_DIR))? {
+                std::fs::remove_dir_all(path)?;
             }
         }
         Ok(())
@@ -96,7 +96,7 @@ impl Identity {
     pub(crate) fn move_to(&self, home: LogHome, cluster: ClusterId) -> Result<(), SetClusterError> {
         let part = JoinState { founder: true, ..JoinState::default() };
         let stored = Stored { home: Some(home.name), ..self.stored(Some(cluster), part) };
-        write(&LocalFiles::default(), &self.dir, &stored)
+        write(&*self.files, &self.dir, &stored)
             .map_err(|source| SetClusterError::Io { path: self.dir.join(FILE), source })
     }
 }

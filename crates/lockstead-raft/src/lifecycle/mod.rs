@@ -14,4 +14,5 @@ pub use backup::{Backup, BackupError, BackupMember};
 pub(crate) use found::Founder;
 pub use found::RestoreError;
 pub use lineage::{Begun, LineageError, NewLineage};
+pub(crate) use recover::recover_on;
 pub use recover::{RecoverError, Recovered, recover};

@@ -86,8 +86,18 @@ pub async fn recover(data_dir: &Path, confirmed: ClusterId, lineage: NewLineage)
     }
     let identity = identity.migrated(data_dir)?.ok_or_else(|| RecoverError::NoNode(data_dir.to_owned()))?;
     let written_at = written_at(&identity)?;
+    recover_on(&host, &identity, written_at, lineage).await
+}
+
+/// Recovers an open data directory on any host. `written_at` is the time of the last write to it.
+pub(crate) async fn recover_on(
+    host: &Host,
+    identity: &Identity,
+    written_at: WallTime,
+    lineage: NewLineage,
+) -> Result<Recovered, RecoverError> {
     lineage.check_clock(written_at, host.clock.wall())?;
-    let machine = replay_whole_log(&host, &identity).await?;
+    let machine = replay_whole_log(host, identity).await?;
     let cluster = ClusterId(host.entropy.u128());
     let (member, residue, applied) = machine.with(|state| {
         let member = state.membership.membership().get_node(&identity.node_id()).cloned();
@@ -102,7 +112,7 @@ pub async fn recover(data_dir: &Path, confirmed: ClusterId, lineage: NewLineage)
     let snapshot = first_snapshot(residue, identity.node_id(), member);
     let left_behind = vec![identity.log_dir(), identity.snapshot_dir()];
     let new_home = identity.prepare_home(cluster)?;
-    write_first_snapshot(&new_home.snapshot_dir, cluster, &snapshot)?;
+    write_first_snapshot(host.files.clone(), &new_home.snapshot_dir, cluster, &snapshot)?;
     identity.move_to(new_home, cluster).map_err(|why| match why {
         SetClusterError::Io { path, source } => RecoverError::Open(OpenError::Io { path, source }),
         other => RecoverError::Identity(other.to_string()),

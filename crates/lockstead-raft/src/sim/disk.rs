@@ -101,6 +101,13 @@ impl MemoryDisk {
         snapshots.map(|(_, bytes)| bytes.clone()).collect()
     }
 
+    /// Empties the log and keeps the files. A real disk has a log for each lineage, but this one has only the newest.
+    pub(super) fn begin_new_log(&self) {
+        let mut contents = self.contents();
+        let files = std::mem::take(&mut contents.files);
+        *contents = Contents { files, ..Contents::default() };
+    }
+
     pub(super) fn contents(&self) -> MutexGuard<'_, Contents> {
         self.contents.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -26,7 +26,8 @@ use crate::consensus::{Term, last_quorum_ack, voters_in_force};
 use crate::error::OpenError;
 use crate::host::{Anchor, FRAME_BUDGET_BYTES, Host};
 pub use crate::host::{Bounds, Clock, ClockPair, Entropy, Listener, Network, Socket, StallPoint, Stalls};
-use crate::lifecycle::{Backup, Begun, NewLineage, RestoreError};
+use crate::identity::Identity;
+use crate::lifecycle::{Backup, Begun, NewLineage, RecoverError, RestoreError, recover_on};
 use crate::replica::Replica;
 use crate::types::{BatchBytes, Entry};
 
@@ -86,11 +87,43 @@ pub fn open(
     bug: &'static str,
     config: ReplicaConfig,
 ) -> BoxFuture<'static, Result<Arc<Replica>, OpenError>> {
-    let Parts { clock, entropy, network, listener, disk, bounds, stalls } = parts;
-    let (disk, frame_budget) = (Arc::new(disk), Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)));
-    let (files, anchor) = (disk.clone(), Anchor::default());
-    let host = Host { clock, entropy, network, files, log: disk, anchor, frame_budget, bounds, stalls };
-    Box::pin(async move { Replica::open_on(host, parse(bug)?, config, listener).await })
+    let host = host_of(&parts);
+    Box::pin(async move { Replica::open_on(host, parse(bug)?, config, parts.listener).await })
+}
+
+/// Does what `lockstead recover` does to the disk of a stopped node, unless that node was recovered before.
+#[inline(never)]
+pub fn recover(
+    parts: &Parts,
+    config: &ReplicaConfig,
+    lineage: NewLineage,
+) -> BoxFuture<'static, Result<(), RecoverError>> {
+    let host = host_of(parts);
+    let disk = parts.disk.clone();
+    let config = config.clone();
+    Box::pin(async move {
+        let identity = Identity::open_on(&host, &config.data_dir, config.node_id)?;
+        if !identity.is_recovered() {
+            // Files in memory have no modification times.
+            recover_on(&host, &identity, WallTime(0), lineage).await?;
+            disk.begin_new_log();
+        }
+        Ok(())
+    })
+}
+
+fn host_of(parts: &Parts) -> Host {
+    Host {
+        clock: parts.clock.clone(),
+        entropy: parts.entropy.clone(),
+        network: parts.network.clone(),
+        files: Arc::new(parts.disk.clone()),
+        log: Arc::new(parts.disk.clone()),
+        anchor: Anchor::default(),
+        frame_budget: Arc::new(Semaphore::new(FRAME_BUDGET_BYTES)),
+        bounds: parts.bounds,
+        stalls: parts.stalls.clone(),
+    }
 }
 
 /// The names of the planted bugs that can be simulated. The others are in the real disk.

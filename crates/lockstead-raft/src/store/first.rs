@@ -15,7 +15,7 @@ use openraft::storage::RaftLogReader as _;
 use super::snapshot::{Contents, SnapshotFiles};
 use super::{Machine, StateMachine};
 use crate::error::OpenError;
-use crate::host::local_files::{LocalFiles, sync_dir};
+use crate::host::Files;
 use crate::types::{LogId, Member, Membership, Snapshot, SnapshotMeta, StoredMembership};
 
 /// The first snapshot of a lineage that one node founds.
@@ -31,10 +31,14 @@ pub(crate) fn first_snapshot(residue: Residue, founder: NodeId, member: Member) 
 ///
 /// # Errors
 /// [`OpenError::Io`].
-pub(crate) fn write_first_snapshot(dir: &Path, cluster: ClusterId, snapshot: &Snapshot) -> Result<(), OpenError> {
-    let files = SnapshotFiles::open(Arc::new(LocalFiles::default()), dir, Arc::new(OnceLock::from(cluster)))?;
-    let written = files.persist(&snapshot.meta, &snapshot.snapshot).and_then(|_| sync_dir(dir));
-    written.map_err(OpenError::at(dir))
+pub(crate) fn write_first_snapshot(
+    files: Arc<dyn Files>,
+    dir: &Path,
+    cluster: ClusterId,
+    snapshot: &Snapshot,
+) -> Result<(), OpenError> {
+    let files = SnapshotFiles::open(files, dir, Arc::new(OnceLock::from(cluster)))?;
+    files.persist(&snapshot.meta, &snapshot.snapshot).map(drop).map_err(OpenError::at(dir))
 }
 
 impl StateMachine {

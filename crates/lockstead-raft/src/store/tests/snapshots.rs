@@ -391,7 +391,8 @@ fn a_snapshot_lies_in_these_bytes() {
     let (peer, api, version) = ("p:2".to_owned(), "a:1".to_owned(), "1.2.3".to_owned());
     let member = Member { peer, api, incarnation: Incarnation(9), version, starts: 5, process: 300 };
     let residue = Residue { last_fence: Fence(300), ..Residue::default() };
-    write_first_snapshot(dir.path(), ClusterId(0x0102), &first_snapshot(residue, 3, member)).unwrap();
+    write_first_snapshot(Host::real().files, dir.path(), ClusterId(0x0102), &first_snapshot(residue, 3, member))
+        .unwrap();
     let before_sum = [b"LOCKSNP", &[1, 2, 1][..], &[0; 14]].concat();
     // Label 0.0; the membership's log id 0.0, one set of one voter, one node; a text that openraft leaves empty.
     let meta = [&[1, 0, 0, 1, 0, 0, 1, 1, 3, 1, 3][..], b"\x03p:2\x03a:1\x09\x051.2.3\x05\xfb\x2c\x01", &[0]];
