@@ -44,9 +44,11 @@ pub(crate) enum Rare {
     LockPaused,
     Superseded,
     SequenceGivenBack,
+    WrongClockJudged,
+    AcquireBehindRelease,
 }
 
-const NAMED: [(Rare, &str); 39] = [
+const NAMED: [(Rare, &str); 41] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -86,6 +88,8 @@ const NAMED: [(Rare, &str); 39] = [
     (Rare::LockPaused, "a lock refused as paused"),
     (Rare::Superseded, "a sequence number refused"),
     (Rare::SequenceGivenBack, "a sequence number given back"),
+    (Rare::WrongClockJudged, "a grant whose time was checked after a clock had stepped"),
+    (Rare::AcquireBehindRelease, "an owner's acquire that was checked against its release"),
 ];
 
 /// How often each rare path was reached.

@@ -71,6 +71,16 @@ impl Damage {
         }
     }
 
+    /// Cuts the links from a machine, those to it, or both. Returns which, in words.
+    pub(super) fn cut_off(&mut self, world: &World, victim: usize, others: &[usize]) -> String {
+        let out = links(&[victim], others);
+        let back = links(others, &[victim]);
+        let both = [out.clone(), back.clone()].concat();
+        let (cut, how) = world.dice.pick(&[(out, "is not heard"), (back, "hears nobody"), (both, "is alone")]);
+        self.cut(world, cut);
+        format!("Isolate: m{victim} {how}")
+    }
+
     /// Kills half of the voters, the survivor last of all. Returns which, in words.
     pub(super) fn kill_quorum(&mut self, world: &World, survivor: usize) -> String {
         let mut lost = world.dice.shuffled(super::voters(world));

@@ -4,7 +4,6 @@ mod damage;
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use lockstead_raft::{Replica, sim};
@@ -57,10 +56,12 @@ pub(crate) enum Fault {
     CutAfterSnapshot,
     /// The new connections of the victim fail, and perhaps those of all others. See [`Damage::fail_dials`].
     FailDials,
+    /// The links of the leader get slower step by step, and then recover. See [`congest`].
+    Congestion,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 21] = [
+    pub(crate) const ALL: [Self; 22] = [
         Self::Kill,
         Self::PowerCut,
         Self::Blackout,
@@ -82,6 +83,7 @@ impl Fault {
         Self::CutAfterVote,
         Self::CutAfterSnapshot,
         Self::FailDials,
+        Self::Congestion,
     ];
 }
 
@@ -117,13 +119,7 @@ async fn strike(world: Rc<World>, fault: Fault) {
             damage.cut(world, links(&left, &right).into_iter().chain(links(&right, &left)));
             what = format!("Split {left:?} from {right:?}");
         }
-        Fault::Isolate => {
-            let (out, back) = (links(&[victim], &others), links(&others, &[victim]));
-            let both = [out.clone(), back.clone()].concat();
-            let (cut, how) = dice.pick(&[(out, "is not heard"), (back, "hears nobody"), (both, "is alone")]);
-            damage.cut(world, cut);
-            what = format!("Isolate: m{victim} {how}");
-        }
+        Fault::Isolate => what = damage.cut_off(world, victim, &others),
         Fault::CutLinks => {
             damage.cut(world, dice.some_of(&links(&world.in_use(), &all), 25));
             what = format!("CutLinks {:?}", damage.cut);
@@ -154,7 +150,9 @@ async fn strike(world: Rc<World>, fault: Fault) {
             damage.isolate(world, victim);
             cut_power_after(world, Rare::CutAfterVote, |number| world.machine(number).disk.is_syncing_vote()).await;
         }
-        Fault::ResetConnections | Fault::StepWallClock | Fault::LateProposal | Fault::CutAfterSnapshot => {
+        Fault::Congestion => return congest(world, world.leader().unwrap_or(victim)).await,
+        Fault::StepWallClock => return step_wall_clock(world, victim),
+        Fault::ResetConnections | Fault::LateProposal | Fault::CutAfterSnapshot => {
             return jolt(world, fault, victim).await;
         }
     }
@@ -163,6 +161,35 @@ async fn strike(world: Rc<World>, fault: Fault) {
     sleep_ms(length_ms).await;
     damage.undo(world);
     note(Topic::Cluster, format!("over: {what}"));
+}
+
+/// Slows links in steps that cause no election. The leader learns of its quorum ever later, so its lease time lags, and
+/// catches up as the links recover.
+async fn congest(world: &World, victim: usize) {
+    note(Topic::Cluster, format!("fault: Congestion m{victim}"));
+    let all: Vec<_> = world.numbers().collect();
+    let both_ways = [links(&[victim], &all), links(&all, &[victim])].concat();
+    let mut steps = Vec::new();
+    for _ in 0..world.dice.within(5..=10) {
+        let mut step = Damage::default();
+        step.change(world, both_ways.clone(), |link| &mut link.delay_ms, 25);
+        steps.push(step);
+        sleep_ms(world.dice.within(200..=600)).await;
+    }
+    for step in steps {
+        step.undo(world);
+        sleep_ms(world.dice.within(0..=200)).await;
+    }
+    note(Topic::Cluster, format!("over: Congestion m{victim}"));
+}
+
+/// Steps the victim's wall clock or, more often, one that has stepped before. Little is promised if two clocks are wrong.
+pub(crate) fn step_wall_clock(world: &World, victim: usize) {
+    let dice = &world.dice;
+    let number = world.judge.lock().stepped_clock().filter(|_| dice.percent(60)).unwrap_or(victim);
+    let error_ms = dice.magnitude(100..=86_400_000).cast_signed() * dice.pick(&[-1, -1, 0, 1, 1]);
+    note(Topic::Cluster, format!("fault: the wall clock of m{number} is wrong by {error_ms} ms"));
+    world.set_wall_clock_error(number, error_ms);
 }
 
 /// Cuts the power of the first machine that reaches a moment, within a few syncs of it. The power soon comes back.
@@ -189,10 +216,6 @@ async fn jolt(world: &World, fault: Fault, victim: usize) {
     note(Topic::Cluster, format!("fault: {fault:?} m{victim}"));
     if fault == Fault::ResetConnections {
         return world.net.reset_all(victim);
-    }
-    if fault == Fault::StepWallClock {
-        let error_ms = world.dice.magnitude(1..=86_400_000).cast_signed() * world.dice.pick(&[-1, 0, 1]);
-        return world.machine(victim).clocks.wall_error_ms.store(error_ms, Relaxed);
     }
     let batch = world.judge.lock().batch_of_earlier_term();
     if let Some(batch) = batch {

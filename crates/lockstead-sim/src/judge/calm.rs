@@ -5,7 +5,7 @@
 //!
 //! [`Plan::prompt_ms`]: crate::plan::Plan::prompt_ms
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lockstead_core::{Cooldown, Fence, Hold, LockKey, NodeId};
 
@@ -21,6 +21,8 @@ pub(super) struct Calm {
     since: u64,
     /// The true time by which each hold is over, for those that were granted or renewed in this calm.
     ends: BTreeMap<Fence, u64>,
+    /// The requests whose releases have reached the leader's own node in this calm.
+    releases: BTreeSet<Serial>,
 }
 
 /// The most true time in which the slowest clock counts this much.
@@ -32,7 +34,7 @@ impl Judge {
     /// The caller must be sure that no fault has any effect left.
     pub(crate) fn begin_calm(&mut self) {
         note(Topic::Cluster, "a calm begins".to_owned());
-        self.calm = Some(Calm { since: now(), ends: BTreeMap::new() });
+        self.calm = Some(Calm { since: now(), ends: BTreeMap::new(), releases: BTreeSet::new() });
     }
 
     pub(crate) fn end_calm(&mut self) {
@@ -47,6 +49,22 @@ impl Judge {
     pub(super) fn surely_queued(&self) -> impl Iterator<Item = Serial> {
         let is_old = |open: &&Try| self.is_calm_since(open.arrived) && open.arrived + self.plan.prompt_ms() <= now();
         self.tries.recent.values().filter(|open| open.ended.is_none()).filter(is_old).map(|open| open.serial)
+    }
+
+    pub(crate) fn release_arrives(&mut self, serial: Serial, node: NodeId) {
+        // A later request may pass one whose task stalls, or one that waits for a handover.
+        let keeps_order = self.plan.stall_percent == 0 && self.plan.priorities.is_empty();
+        if keeps_order
+            && self.quorums.leaders.get(&self.term()) == Some(&node)
+            && let Some(calm) = &mut self.calm
+        {
+            calm.releases.insert(serial);
+        }
+    }
+
+    /// Whether the release of a request is surely ahead of all that is sent from now on, for as long as this stays true.
+    pub(crate) fn is_release_ahead(&self, serial: Serial) -> bool {
+        self.calm.as_ref().is_some_and(|calm| calm.releases.contains(&serial))
     }
 
     /// Notes when a hold that was just stated will be over. The record's own deadline is not asked.

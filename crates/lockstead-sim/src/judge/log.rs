@@ -59,6 +59,9 @@ impl Judge {
         if (voters, all) != (&before.voters, &before.all) {
             note(Topic::Cluster, format!("entry {index}: voters {voters:?}, members {all:?}"));
         }
+        if *voters != before.voters {
+            self.wall_clocks.informed.clear();
+        }
         if voters.len() > 1 {
             count(Rare::JointConsensus);
         }
@@ -77,10 +80,16 @@ impl Judge {
     fn check_table(&self, index: u64, table: &Table) {
         let (holds, found) = (&self.log.holds, table.residue());
         let (keys, jobs, notes) = (found.keys.clone(), found.jobs.clone(), found.notes.clone());
+        let oldest_statement = self.log.stated_at.values().min().copied();
+        let is_on_its_locks = |hold: &Hold| hold.terms().locks().all(|lock| table.holds(lock).contains(hold));
         let part =
             if table.live_records() != holds.len() || table.all_holds().any(|it| holds.get(&it.fence) != Some(it)) {
                 "holds"
-            } else if table.oldest_statement() != self.log.stated_at.values().min().copied() {
+            } else if !holds.values().all(is_on_its_locks) {
+                "holds of a single lock"
+            } else if table.oldest_statement() != oldest_statement
+                || table.snapshot_index(index) != oldest_statement.map_or(index, |oldest| oldest - 1)
+            {
                 "snapshot index"
             } else if !self.jobs.are(table.jobs()) {
                 "jobs"
@@ -101,6 +110,7 @@ impl Judge {
         }
         note(Topic::Other, format!("entry {index}: lease time {}", batch.time.0));
         self.check_lease_time(index, batch.time);
+        self.check_deadlines(term, index, batch.time);
         self.log.residue.time = self.log.residue.time.max(batch.time);
         let mut revoked = Vec::new();
         for record in batch.records {
@@ -158,6 +168,7 @@ impl Judge {
         self.log.done.extend(hold.done.then_some(hold.fence));
         self.note_totals(index, hold);
         self.note_due_end(hold, before.as_ref());
+        self.deadlines.note_stated(hold, before.as_ref());
         self.swaps.note_stated(hold);
         match (before, hold.cooldown.as_deref()) {
             (Some(before), Some(why)) => {
@@ -173,6 +184,7 @@ impl Judge {
             _ => {
                 self.grant(index, hold);
                 self.check_grant(hold, revoked);
+                self.check_time_of_grant(hold);
                 self.check_notes(index, hold);
             }
         }

@@ -10,6 +10,8 @@
 //! | `notes.rs` | pauses and sequence numbers with the grants, and with what operators have asked for |
 //! | `requests.rs` | each grant with the request that it is for, and with the other requests |
 //! | `claims.rs` | the times in which clients count on their locks, with each other and with the log |
+//! | `deadlines.rs` | each deadline in lease time with the true time that its client was promised |
+//! | `wall_clocks.rs` | cluster time with true time, while at most one clock is wrong |
 //! | `replies.rs`, `reads.rs` | what callers and watchers were told, with the states that the log went through |
 //! | `cancels.rs` | the holds of each request id with the cancels that were answered |
 //! | `swaps.rs` | what Redis clients were told, with the swaps that were committed |
@@ -18,6 +20,7 @@
 mod calm;
 mod cancels;
 mod claims;
+mod deadlines;
 mod history;
 mod jobs;
 mod log;
@@ -29,6 +32,7 @@ mod replies;
 mod requests;
 mod swaps;
 mod tries;
+mod wall_clocks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -40,6 +44,7 @@ use lockstead_raft::sim::{LogEntry, Members, Payload};
 use self::calm::Calm;
 use self::cancels::Cancels;
 pub(crate) use self::claims::Claim;
+use self::deadlines::Deadlines;
 use self::history::History;
 use self::jobs::Jobs;
 use self::notes::Notes;
@@ -53,6 +58,7 @@ pub(crate) use self::requests::{Request, Serial, label_of, serial_of};
 use self::swaps::Swaps;
 use self::tries::Tries;
 pub(crate) use self::tries::{TryEnd, TryNumber};
+use self::wall_clocks::WallClocks;
 use crate::plan::Plan;
 use crate::world::{Node, Start};
 
@@ -67,6 +73,8 @@ pub(crate) struct Judge {
     jobs: Jobs,
     notes: Notes,
     swaps: Swaps,
+    deadlines: Deadlines,
+    wall_clocks: WallClocks,
     processes: BTreeMap<NodeId, Progress>,
     requests: Vec<Request>,
     tries: Tries,
@@ -109,27 +117,7 @@ struct Log {
 
 impl SharedJudge {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let peers = vec![Node::new(1, Start::FoundAtLevelOne).peer_address()];
-        let members = Members { id: None, voters: vec![vec![1]], all: vec![1], peers };
-        let (quorums, jobs, swaps, processes, requests, tries, asked, cancels, abandoned, claims) = Default::default();
-        let (plan, log, calm) = (plan.clone(), Log { members, ..Log::default() }, None);
-        let judge = Judge {
-            plan,
-            log,
-            quorums,
-            jobs,
-            notes: Notes::default(),
-            swaps,
-            processes,
-            requests,
-            tries,
-            asked,
-            cancels,
-            abandoned,
-            claims,
-            calm,
-        };
-        Self(Arc::new(Mutex::new(judge)))
+        Self(Arc::new(Mutex::new(Judge::new(plan.clone(), 1))))
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Judge> {
@@ -138,6 +126,29 @@ impl SharedJudge {
 }
 
 impl Judge {
+    fn new(plan: Plan, founder: NodeId) -> Self {
+        let peers = vec![Node::new(founder, Start::FoundAtLevelOne).peer_address()];
+        let members = Members { id: None, voters: vec![vec![founder]], all: vec![founder], peers };
+        Self {
+            plan,
+            log: Log { members, ..Log::default() },
+            quorums: Quorums::default(),
+            jobs: Jobs::default(),
+            notes: Notes::default(),
+            swaps: Swaps::default(),
+            deadlines: Deadlines::default(),
+            wall_clocks: WallClocks::default(),
+            processes: BTreeMap::new(),
+            requests: Vec::new(),
+            tries: Tries::default(),
+            asked: Asked::default(),
+            cancels: Cancels::default(),
+            abandoned: Vec::new(),
+            claims: BTreeMap::new(),
+            calm: None,
+        }
+    }
+
     /// The index of the last committed entry.
     pub(crate) fn committed(&self) -> u64 {
         self.log.entries.last().map_or(0, |entry| entry.index)

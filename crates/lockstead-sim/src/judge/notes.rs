@@ -7,14 +7,10 @@ use lockstead_core::{Fence, Hold, LockKey, Op, Outcome, WallTime};
 
 use super::history::History;
 use super::{Judge, serial_of};
-use crate::faults::Fault;
 use crate::report::Rule;
 use crate::tally::Rare;
 use crate::trace::{count, fail, now};
 use crate::world::EPOCH_MS;
-
-/// The most that the cluster's wall time is off if no clock is stepped.
-const WALL_ERROR_MS: u64 = 1_500;
 
 #[derive(Default)]
 pub(super) struct Notes {
@@ -27,8 +23,8 @@ pub(super) struct Notes {
 struct Noted {
     is_paused: History<bool>,
     pause_end: Option<WallTime>,
-    /// The pauses and resumes that were sent, and may still take effect.
-    asked: Vec<NoteChange>,
+    /// The pauses and resumes that were sent, and may still take effect, each with the time of that.
+    asked: Vec<(NoteChange, u64)>,
     /// The grants with a number since the last reset that were not given back.
     grants: Vec<(u64, Fence)>,
     last_grant: History<Option<(u64, Fence)>>,
@@ -48,7 +44,7 @@ impl Notes {
     pub(super) fn note_sent(&mut self, op: &Op) {
         match op {
             Op::Note(_, NoteChange::ResetSequence(fence)) => drop(self.resets.insert(*fence)),
-            Op::Note(lock, change) => self.locks.entry(lock.clone()).or_default().asked.push(change.clone()),
+            Op::Note(lock, change) => self.locks.entry(lock.clone()).or_default().asked.push((change.clone(), now())),
             _ => {}
         }
     }
@@ -56,9 +52,9 @@ impl Notes {
     pub(super) fn note_settled(&mut self, op: &Op) {
         if let Op::Note(lock, change) = op
             && let Some(Noted { asked, .. }) = self.locks.get_mut(lock)
-            && let Some(at) = asked.iter().position(|asked| asked == change)
+            && let Some(at) = asked.iter().rposition(|(asked, _)| asked == change)
         {
-            asked.swap_remove(at);
+            asked.remove(at);
         }
     }
 
@@ -93,12 +89,13 @@ impl Notes {
 
 impl Judge {
     pub(super) fn commit_notes(&mut self, index: u64, lock: &LockKey, notes: &LockNotes) {
-        let has_true_walls = !self.plan.faults.contains(&Fault::StepWallClock);
+        self.check_new_pause_end(index, lock, notes);
+        let error_ms = self.wall_error_ms();
         let known = self.notes.locks.entry(lock.clone()).or_default();
         let may_be_over =
-            known.pause_end.is_some_and(|end| !has_true_walls || end.0 <= EPOCH_MS + now() + WALL_ERROR_MS);
+            known.pause_end.is_some_and(|end| error_ms.is_none_or(|error_ms| end.0 <= EPOCH_MS + now() + error_ms));
         let is_paused = notes.pause.is_some();
-        let is_asked = known.asked.iter().any(|change| matches!(change, NoteChange::Pause(..)) == is_paused);
+        let is_asked = known.asked.iter().any(|(change, _)| matches!(change, NoteChange::Pause(..)) == is_paused);
         if is_paused != *known.is_paused.last() && !is_asked && (is_paused || !may_be_over) {
             fail(Rule::Notes, Some(lock), format!("entry {index} pauses or resumes a lock unasked"));
         }
@@ -107,6 +104,19 @@ impl Judge {
         if notes.sequence.is_none() && known.grants.last().is_some_and(|(_, fence)| self.notes.resets.contains(fence)) {
             known.grants.clear();
             known.note_grants(index);
+        }
+    }
+
+    /// Checks that a pause is to end after the time that an operator has asked for.
+    fn check_new_pause_end(&self, index: u64, lock: &LockKey, notes: &LockNotes) {
+        let Some(end) = notes.pause.as_ref().and_then(|pause| pause.until) else { return };
+        let Some(known) = self.notes.locks.get(lock).filter(|known| known.pause_end != Some(end)) else { return };
+        let is_asked = known.asked.iter().any(|(change, sent)| match change {
+            NoteChange::Pause(_, Some(length_ms)) => self.was_cluster_time(WallTime(end.0 - length_ms), *sent),
+            _ => false,
+        });
+        if !is_asked {
+            fail(Rule::Notes, Some(lock), format!("entry {index} gives a pause an end that nobody asked for"));
         }
     }
 
@@ -129,9 +139,9 @@ impl Judge {
 
     /// In a calm, checks that no pause outlasts its end.
     pub(super) fn check_pause_ends(&self) {
-        let latest = (EPOCH_MS + now()).saturating_sub(WALL_ERROR_MS + self.plan.prompt_ms());
-        let is_judged = !self.plan.faults.contains(&Fault::StepWallClock)
-            && self.is_calm_since(now().saturating_sub(self.plan.prompt_ms()));
+        let Some(error_ms) = self.wall_error_ms() else { return };
+        let latest = (EPOCH_MS + now()).saturating_sub(error_ms + self.plan.prompt_ms());
+        let is_judged = self.is_calm_since(now().saturating_sub(self.plan.prompt_ms()));
         for (lock, known) in self.notes.locks.iter().filter(|_| is_judged) {
             if known.pause_end.is_some_and(|end| end.0 < latest) {
                 fail(Rule::Prompt, Some(lock), "a pause has not ended".to_owned());

@@ -87,6 +87,7 @@ impl Judge {
 
     pub(super) fn look_at_leader(&mut self, replica: &Replica, term: u64, runtime: &Runtime) {
         let (id, last_index, committed) = (replica.id(), sim::last_index(replica), self.committed());
+        self.deadlines.note_appended(term, last_index);
         let quorums = &mut self.quorums;
         let has_voted = |disk: &Durable| disk.vote_term >= term;
         match quorums.leaders.insert(term, id) {

@@ -24,6 +24,7 @@ pub(super) struct Progress {
 impl Judge {
     pub(crate) fn forget_process(&mut self, id: NodeId) {
         self.processes.remove(&id);
+        self.wall_clocks.informed.remove(&id);
     }
 
     pub(crate) fn look_at(&mut self, replica: &Replica, disk: &MemoryDisk, runtime: &Runtime) {

@@ -173,7 +173,7 @@ impl Stage {
     }
 
     pub(super) fn set_wall_clock_error(&self, at: usize, error_ms: i64) {
-        self.world.machine(at).clocks.wall_error_ms.store(error_ms, Relaxed);
+        self.world.set_wall_clock_error(at, error_ms);
     }
 
     // ---- requests

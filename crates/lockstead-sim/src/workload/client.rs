@@ -8,7 +8,7 @@ use lockstead_core::{Acquire, Caller, Get, HolderView, LockKey, Op, Outcome};
 use lockstead_raft::{Reply, SubmitError};
 
 use super::serve::{Sent, Served, serve};
-use super::{Kind, LOCK_PREFIX, lock, plain_acquire};
+use super::{Kind, LOCK_PREFIX, lock, ttl};
 use crate::dice::Dice;
 use crate::judge::{Serial, short};
 use crate::report::Topic;
@@ -133,7 +133,7 @@ impl Client {
             if self.dice.percent(50) {
                 return (None, Op::Get(Get { lock: self.any_lock() }));
             }
-            let acquire = plain_acquire(self.any_lock(), self.dice.magnitude(100..=1_000));
+            let acquire = Acquire { wait_ms: 0, ttl: ttl(self.dice.magnitude(100..=1_000)), ..self.any_acquire() };
             let wish = self.register(acquire, (Caller::Trusted, None), Vec::new());
             (Some(wish.serial), Op::Acquire(wish.acquire))
         };

@@ -3,17 +3,19 @@
 use futures::future::join;
 use lockstead_core::jobs::RunResult;
 use lockstead_core::{
-    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Op, Outcome, Proof, Release, Renew, Share, Ttl,
+    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Op, Outcome, Proof, Release, Renew, Renewal,
+    Share, Ttl,
 };
 use lockstead_raft::Reply;
 
 use super::client::{Call, Client, Undecided};
-use super::wish::{TTL_MS_MAX, Wish};
-use super::{Kind, ttl};
+use super::wish::{TTL_MS_MAX, Wish, owner_of, plain_acquire};
+use super::{Kind, LOCK_PREFIX, lock, request_id, ttl};
 use crate::judge::Claim;
 use crate::plan::DRIFT_PPM_MAX;
 use crate::report::Rule;
-use crate::trace::{fail, now};
+use crate::tally::Rare;
+use crate::trace::{count, fail, now};
 use crate::world::sleep_ms;
 
 pub(super) const TRIES_MAX: u64 = 4;
@@ -48,6 +50,17 @@ impl Client {
         }
     }
 
+    /// An owner on locks that nobody else wants. It never waits, so it renews and releases often even beside a crowd.
+    pub(super) async fn keep_owning(self) {
+        while self.pause(50..=400).await {
+            let name = format!("{LOCK_PREFIX}owned-{}", now());
+            let acquire = plain_acquire(lock(&name), self.dice.magnitude(300..=TTL_MS_MAX));
+            let mut wish = self.register(acquire, (Caller::Trusted, None), Vec::new());
+            wish.acquire.owner = Some(owner_of(wish.serial));
+            self.hold_as(wish).await;
+        }
+    }
+
     async fn hold_as(&self, mut wish: Wish) {
         let Some(mut grant) = self.acquire_beside_twin(&mut wish).await else { return };
         for _ in 0..self.dice.pick(&[0, 0, 1, 2, 6]) {
@@ -68,7 +81,41 @@ impl Client {
             }
         }
         self.pause(1..=500).await;
+        if wish.acquire.owner.is_some() && self.dice.percent(60) {
+            let Some(next) = self.acquire_behind_release(&mut wish, &grant).await else { return };
+            grant = next;
+            self.pause(1..=500).await;
+        }
         self.end(&wish, &grant).await;
+    }
+
+    /// An owner's release times out, and the owner acquires again while a proxy still has that release.
+    ///
+    /// The release must not end a new hold. If it reaches the leader first, the owner must not get the old hold back.
+    async fn acquire_behind_release(&self, wish: &mut Wish, old: &Grant) -> Option<Grant> {
+        let serial = wish.serial;
+        let earlier = wish.clone();
+        wish.released = Some(old.fence);
+        wish.acquire.request_id = self.dice.percent(50).then(|| request_id(serial, self.dice.within(2..=1 << 40)));
+        let is_ahead = || self.world.judge.lock().is_release_ahead(serial);
+        let acquire = async {
+            sleep_ms(self.dice.magnitude(2..=60)).await;
+            let was_ahead = is_ahead();
+            (was_ahead, self.acquire(wish).await)
+        };
+        let any_call = self.any_call(0);
+        let leader = self.world.leader().filter(|_| self.dice.percent(60));
+        let call = Call { number: leader.unwrap_or(any_call.number), ..any_call };
+        let (released, (was_ahead, grant)) = join(self.release(call, &earlier, old, None), acquire).await;
+        let grant = grant?;
+        if was_ahead && is_ahead() && released == Ok(Outcome::Released) {
+            count(Rare::AcquireBehindRelease);
+            if grant.fence == old.fence {
+                let text = format!("request {serial} gets its hold back, and its earlier release then ends it");
+                fail(Rule::NoEarlyEnd, Some(&wish.acquire.lock), text);
+            }
+        }
+        Some(grant)
     }
 
     async fn end(&self, wish: &Wish, grant: &Grant) {
@@ -122,6 +169,10 @@ impl Client {
             let text = format!("request {} is told that {left_ms} ms are left of {} ms", wish.serial, ttl.as_ms());
             fail(Rule::Terms, Some(&wish.acquire.lock), text);
         }
+        self.world.judge.lock().note_promise(fence, lasts_until);
+        if wish.released == Some(fence) {
+            return;
+        }
         let margin_ms = (ttl.as_ms() / 100 + waited_ms / 1_000).max(10);
         let works_until = sent + self.true_ms((waited_ms + left_ms).saturating_sub(margin_ms));
         let kept_until = works_until.max(lasts_until) + at_least_ms(wish.acquire.delay_ms);
@@ -142,12 +193,15 @@ impl Client {
         fence: Fence,
         renew: Renew,
     ) -> Result<Outcome, Undecided> {
-        let (sent, asked_ms) = (now(), renew.ttl.map_or(0, Ttl::as_ms));
+        let sent = now();
+        let asked = renew.ttl;
         let outcome = self.send(call, Some(wish.serial), &wish.by, Op::Renew(renew)).await?.outcome;
         match &outcome {
             // An owner may have a later hold by now, from a try that was still under way.
             Outcome::Renewed(renewal) if renewal.fence == fence => {
-                let (left_ms, ttl, lasts_until) = (renewal.left_ms, renewal.ttl, sent + at_least_ms(asked_ms));
+                let owed_ms = asked.map_or_else(|| self.world.judge.lock().shortest_ttl_ms(fence, sent), Ttl::as_ms);
+                let lasts_until = sent + at_least_ms(owed_ms);
+                let Renewal { left_ms, ttl, .. } = *renewal;
                 self.count_on(wish, fence, &Promise { sent, waited_ms: 0, left_ms, ttl, lasts_until });
             }
             Outcome::Renewed(_) | Outcome::NotHolder => self.world.judge.lock().check_gone(fence),

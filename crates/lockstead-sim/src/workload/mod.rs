@@ -104,6 +104,9 @@ impl Workload {
             tasks.spawn_local(client().keep_locking());
         }
         tasks.spawn_local(client().keep_reading());
+        if world.plan.kinds.contains(&Kind::Owner) {
+            tasks.spawn_local(client().keep_owning());
+        }
         if world.plan.kinds.contains(&Kind::Watch) {
             tasks.spawn_local(client().keep_watching());
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use lockstead_core::events::{Position, Watched};
 use lockstead_core::{Caller, Get, LockKey, LockView, Op, Outcome, Table};
 use lockstead_raft::{Cursor, Replica};
@@ -14,6 +15,7 @@ use super::holder::break_of;
 use crate::judge::{Serial, Watching, serial_of};
 use crate::tally::Rare;
 use crate::trace::{count, now};
+use crate::world::sleep_ms;
 
 /// A waiter counts as earlier only by this much. Nodes measure the time that a request has waited on their own clocks,
 /// so two requests that began at almost the same moment may be in either order.
@@ -23,7 +25,7 @@ impl Client {
     pub(super) async fn keep_reading(self) {
         while self.pause(4..=300).await {
             if self.sometimes(Kind::List, 40) {
-                self.list().await;
+                self.list_together().await;
                 continue;
             }
             let lock = self.any_lock();
@@ -60,8 +62,17 @@ impl Client {
         })
     }
 
-    async fn list(&self) {
+    /// Sends up to three lists to one node within a round trip, because reads that overlap may share a read point.
+    async fn list_together(&self) {
         let call = self.read_call();
+        let list = |_| async move {
+            sleep_ms(self.dice.within(0..=3 * self.world.plan.latency_ms)).await;
+            self.list(call).await;
+        };
+        join_all((0..self.dice.within(1..=3)).map(list)).await;
+    }
+
+    async fn list(&self, call: Call) {
         let time_left = Duration::from_millis(call.time_left_ms);
         let read = |replica: Arc<Replica>| async move { (now(), replica.read(Table::clone, time_left).await, now()) };
         if let Ok((arrived, Ok(table), decided)) = self.world.call(call.number, call.patience_ms, read).await {

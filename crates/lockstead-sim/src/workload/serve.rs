@@ -63,6 +63,10 @@ impl Arrived {
             (Op::Acquire(acquire), Some(serial)) => {
                 Some(judge.lock().try_arrives(serial, replica.id(), acquire.clone()))
             }
+            (Op::Release(_), Some(serial)) => {
+                judge.lock().release_arrives(serial, replica.id());
+                None
+            }
             _ => None,
         };
         let visit = Visit { serial: *serial, number, arrived: now(), decided: now() };

@@ -2,7 +2,7 @@
 
 use lockstead_core::jobs::{Due, Schedule};
 use lockstead_core::name::{CronExpression, ZoneName};
-use lockstead_core::{Acquire, Caller, Extent, KeyName, LockKey, Mode, OwnerName, Share, WallTime};
+use lockstead_core::{Acquire, Caller, Extent, Fence, KeyName, LockKey, Mode, OwnerName, Share, WallTime};
 
 use super::client::Client;
 use super::notes::is_noted;
@@ -24,6 +24,8 @@ pub(crate) struct Wish {
     pub(crate) acquire: Acquire,
     pub(super) by: Caller,
     pub(super) has_late_copy: bool,
+    /// A hold whose release may still arrive, so that the client must not count on it.
+    pub(super) released: Option<Fence>,
 }
 
 /// An acquire of one exclusive lock without a wait. [`Client::register`] gives it its request id and its label.
@@ -44,6 +46,10 @@ pub(crate) fn plain_acquire(lock: LockKey, ttl_ms: u64) -> Acquire {
         continued: false,
         sequence: None,
     }
+}
+
+pub(super) fn owner_of(serial: Serial) -> OwnerName {
+    OwnerName::parse(&format!("{OWNER_PREFIX}{serial}")).expect("a short name")
 }
 
 impl Client {
@@ -70,10 +76,11 @@ impl Client {
         };
         let serial = self.world.judge.lock().register(request);
         let acquire = Acquire { request_id: Some(request_id(serial, 0)), metadata: label_of(serial), ..acquire };
-        Wish { serial, acquire, by, has_late_copy: false }
+        Wish { serial, acquire, by, has_late_copy: false, released: None }
     }
 
-    pub(super) async fn wish(&self) -> Wish {
+    /// An acquire with any options but an owner.
+    pub(super) fn any_acquire(&self) -> Acquire {
         let dice = &self.dice;
         let plain = plain_acquire(self.any_lock(), dice.magnitude(100..=TTL_MS_MAX));
         let mut acquire = Acquire {
@@ -98,12 +105,17 @@ impl Client {
         let is_noted = acquire.terms().locks().all(is_noted) && acquire.terms().share == Share::EXCLUSIVE;
         // The numbers rise with time, but not in the order of the requests.
         acquire.sequence = (is_ordinary && is_noted && dice.percent(80)).then(|| now() / 500 + dice.within(0..=4));
-        let may_have_owner = is_ordinary && acquire.sequence.is_none();
+        acquire
+    }
+
+    pub(super) async fn wish(&self) -> Wish {
+        let dice = &self.dice;
+        let acquire = self.any_acquire();
+        let may_have_owner = acquire.due.is_none() && !acquire.terms().is_pool && acquire.sequence.is_none();
         let behind = if dice.percent(40) { self.waiters_of(&acquire.lock).await } else { Vec::new() };
         let mut wish = self.register(acquire, self.any_key(), behind);
         let has_owner = may_have_owner && self.sometimes(Kind::Owner, 25);
-        let owner = || OwnerName::parse(&format!("{OWNER_PREFIX}{}", wish.serial)).expect("a short name");
-        wish.acquire.owner = has_owner.then(owner);
+        wish.acquire.owner = has_owner.then(|| owner_of(wish.serial));
         wish.acquire.request_id.take_if(|_| dice.percent(if has_owner { 70 } else { 10 }));
         wish
     }

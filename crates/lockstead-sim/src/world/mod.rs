@@ -11,6 +11,7 @@ mod process;
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::Future;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use lockstead_core::NodeId;
@@ -130,6 +131,11 @@ impl World {
     pub(crate) fn leader(&self) -> Option<usize> {
         let terms = self.numbers().filter_map(|number| Some((sim::leads(&*self.replica(number)?)?, number)));
         terms.max().map(|(_, number)| number)
+    }
+
+    pub(crate) fn set_wall_clock_error(&self, number: usize, error_ms: i64) {
+        self.machine(number).clocks.wall_error_ms.store(error_ms, Relaxed);
+        self.judge.lock().note_stepped_clock(number);
     }
 
     /// Starts the machine's node, if it has one that does not run.
