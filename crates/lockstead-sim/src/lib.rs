@@ -8,12 +8,13 @@
 //! | `plan`, `script` | the configuration of a run, and its phases |
 //! | `scenarios` | tests that say themselves what happens, under the same judge |
 //! | `world` | machines, processes and the network |
-//! | `workload`, `faults`, `operator` | what is done to the cluster |
+//! | `workload`, `faults`, `incidents`, `operator` | what is done to the cluster |
 //! | `judge` | the checks |
 //! | `trace`, `tally`, `report` | the record of a run |
 
 mod dice;
 mod faults;
+mod incidents;
 mod judge;
 mod operator;
 mod plan;

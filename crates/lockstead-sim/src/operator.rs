@@ -24,6 +24,8 @@ const VOTERS_MAX: usize = 7;
 const WAIT_MS: u64 = 2_000;
 const PATIENCE_MS: u64 = 8_000;
 const AGAIN_MS: u64 = 200;
+/// No shift adds this many nodes.
+const GENERATIONS_MAX: u64 = 100;
 
 /// The operator at work.
 pub(crate) struct Shift {
@@ -59,6 +61,13 @@ pub(crate) fn start(world: &Rc<World>) -> Shift {
     Shift { operator, tasks }
 }
 
+/// Removes a voter outside of a shift, and adds a new one on its machine.
+pub(crate) async fn replace_voter(world: &Rc<World>, id: NodeId) {
+    let operator = Operator { world: world.clone(), generation: Cell::new(GENERATIONS_MAX), is_over: Cell::new(false) };
+    operator.remove(id).await;
+    operator.add(machine_of(id), true).await;
+}
+
 impl Shift {
     /// Begins nothing new, and waits for what was begun.
     pub(crate) async fn finish(self) {
@@ -72,7 +81,7 @@ pub(crate) fn install(world: &World, id: NodeId, start: Start) {
     world.start(machine_of(id));
 }
 
-fn say(what: &str) {
+pub(crate) fn say(what: &str) {
     note(Topic::Cluster, format!("operator: {what}"));
 }
 

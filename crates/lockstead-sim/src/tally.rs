@@ -46,9 +46,14 @@ pub(crate) enum Rare {
     SequenceGivenBack,
     WrongClockJudged,
     AcquireBehindRelease,
+    Restore,
+    Recovery,
+    OldCopy,
+    ElectionJudged,
+    RestartBesideFault,
 }
 
-const NAMED: [(Rare, &str); 41] = [
+const NAMED: [(Rare, &str); 46] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -90,6 +95,11 @@ const NAMED: [(Rare, &str); 41] = [
     (Rare::SequenceGivenBack, "a sequence number given back"),
     (Rare::WrongClockJudged, "a grant whose time was checked after a clock had stepped"),
     (Rare::AcquireBehindRelease, "an owner's acquire that was checked against its release"),
+    (Rare::Restore, "a restore"),
+    (Rare::Recovery, "a recovery"),
+    (Rare::OldCopy, "an old copy of a disk refused"),
+    (Rare::ElectionJudged, "an election whose terms were counted"),
+    (Rare::RestartBesideFault, "a restart during a lasting fault"),
 ];
 
 /// How often each rare path was reached.

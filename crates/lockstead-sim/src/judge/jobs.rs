@@ -53,6 +53,12 @@ fn order_of(op: &Op) -> Option<(LockKey, Order)> {
 }
 
 impl Jobs {
+    pub(super) fn inherit(&mut self, table: &lockstead_core::Jobs) {
+        for job in table.list("", "") {
+            self.set(0, &job.lock, Some(JobState::of(job, &job.notes)));
+        }
+    }
+
     pub(super) fn note_sent(&mut self, op: &Op) {
         self.asked.extend(order_of(op));
     }

@@ -13,6 +13,7 @@ use crate::trace::{count, fail, note, now};
 impl Judge {
     /// Takes in the table with which the cluster was founded.
     pub(super) fn found(&mut self, table: Table) {
+        self.inherit(&table);
         self.log.entries.push(LogEntry { index: 0, term: 0, payload: Payload::Blank });
         self.log.times.push(0);
         self.log.residue = table.residue();
@@ -192,6 +193,7 @@ impl Judge {
 
     fn grant(&mut self, index: u64, hold: &Hold) {
         describe(index, hold, "is granted");
+        self.check_may_grant(hold);
         let last = std::mem::replace(&mut self.log.residue.last_fence, hold.fence);
         if last >= hold.fence {
             let text = format!("entry {index} grants {} after {}", short(hold.fence), short(last));

@@ -15,6 +15,7 @@
 //! | `replies.rs`, `reads.rs` | what callers and watchers were told, with the states that the log went through |
 //! | `cancels.rs` | the holds of each request id with the cancels that were answered |
 //! | `swaps.rs` | what Redis clients were told, with the swaps that were committed |
+//! | `lineage.rs` | a restored or recovered cluster with the lost one, and each grant with the cluster's beginning |
 //! | `calm.rs` | the time that due work takes while there is no fault |
 
 mod calm;
@@ -23,6 +24,7 @@ mod claims;
 mod deadlines;
 mod history;
 mod jobs;
+mod lineage;
 mod log;
 mod notes;
 mod quorums;
@@ -47,6 +49,7 @@ pub(crate) use self::claims::Claim;
 use self::deadlines::Deadlines;
 use self::history::History;
 use self::jobs::Jobs;
+use self::lineage::Inheritance;
 use self::notes::Notes;
 use self::quorums::Quorums;
 use self::reads::WatchEvent;
@@ -84,6 +87,7 @@ pub(crate) struct Judge {
     abandoned: Vec<Abandoned>,
     claims: BTreeMap<Serial, Claim>,
     calm: Option<Calm>,
+    inheritance: Option<Inheritance>,
 }
 
 /// The committed log, and what follows from it. Only `tables` and `events` are computed by the product's code.
@@ -146,6 +150,7 @@ impl Judge {
             abandoned: Vec::new(),
             claims: BTreeMap::new(),
             calm: None,
+            inheritance: None,
         }
     }
 

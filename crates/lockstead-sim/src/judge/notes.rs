@@ -41,6 +41,16 @@ fn last_grant_in(notes: &LockNotes) -> Option<(u64, Fence)> {
 }
 
 impl Notes {
+    pub(super) fn inherit(&mut self, table: &lockstead_core::notes::Notes) {
+        for (lock, notes) in table.list("", "") {
+            let known = self.locks.entry(lock.clone()).or_default();
+            known.is_paused.set(0, notes.pause.is_some());
+            known.pause_end = notes.pause.as_ref().and_then(|pause| pause.until);
+            known.grants.extend(last_grant_in(notes));
+            known.note_grants(0);
+        }
+    }
+
     pub(super) fn note_sent(&mut self, op: &Op) {
         match op {
             Op::Note(_, NoteChange::ResetSequence(fence)) => drop(self.resets.insert(*fence)),

@@ -138,7 +138,8 @@ impl Judge {
         };
         has_reason
             && wait_end <= visit.decided
-            && (!held.holders.is_empty() || held.queue_len > 0)
+            && (!held.holders.is_empty() || held.queue_len > 0 || held.hold_off_ms > 0)
+            && (held.hold_off_ms == 0 || self.log.was_held_off(since))
             && self.log.had_holders(held.lock.as_ref().unwrap_or(&acquire.lock), since, |fences| {
                 let shown: Vec<_> = held.holders.iter().map(|holder| holder.fence).collect();
                 fences.starts_with(&shown) && fences.len() as u64 == shown.len() as u64 + held.unshown.holders

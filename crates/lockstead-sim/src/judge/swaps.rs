@@ -40,6 +40,7 @@ impl Judge {
                 Standing::Taken => {
                     self.log.had_holders(lock, since, |fences| !fences.is_empty())
                         || self.notes.was_paused(lock, since)
+                        || self.log.was_held_off(since)
                         || self.tries.recent.values().any(|other| other.may_wait(since_ms) && other.is_for(lock))
                 }
             }

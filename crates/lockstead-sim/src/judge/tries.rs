@@ -87,8 +87,8 @@ impl Judge {
         }
     }
 
-    /// Whether a pause or these holders, with the tries that may have waited before it at some moment from `since_ms` on, keep a try
-    /// from a lock.
+    /// Whether a pause, a hold-off or these holders, with the tries that may have waited before it at some moment from
+    /// `since_ms` on, keep a try from a lock.
     pub(super) fn is_blocked(&self, number: TryNumber, lock: &LockKey, holders: &[Fence], since_ms: u64) -> bool {
         let own = &self.tries.recent[&number];
         let held = holders.iter().map(|fence| self.log.shares[fence]).chain([own.acquire.terms().share]);
@@ -101,7 +101,9 @@ impl Judge {
         };
         let others = self.tries.recent.iter().filter(|(other, _)| **other != number).map(|(_, other)| other);
         let waiting = others.filter(|other| other.may_wait(since_ms) && other.is_for(lock) && is_before(other));
-        self.notes.was_paused(lock, self.log.index_before(since_ms))
+        let since = self.log.index_before(since_ms);
+        self.notes.was_paused(lock, since)
+            || self.log.was_held_off(since)
             || !fit(held.clone())
             || !fit(held.chain(waiting.map(|other| other.acquire.terms().share)))
     }

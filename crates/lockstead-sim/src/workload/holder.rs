@@ -31,7 +31,7 @@ struct Promise {
 }
 
 /// The least true time in which the fastest clock counts this much, less its rounding.
-pub(super) fn at_least_ms(length_ms: u64) -> u64 {
+pub(crate) fn at_least_ms(length_ms: u64) -> u64 {
     (length_ms * 1_000_000 / (1_000_000 + DRIFT_PPM_MAX)).saturating_sub(1)
 }
 

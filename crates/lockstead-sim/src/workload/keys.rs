@@ -15,8 +15,13 @@ impl Client {
     }
 
     pub(super) async fn keep_changing_keys(self) {
+        // A restored cluster has keys already, whose names are not used again.
+        let inherited = self.world.judge.lock().table().keys().iter().map(|key| key.name.clone()).max();
         for number in 0..=u8::MAX {
             let name = KeyName::parse(&format!("key-{number:03}")).expect("a plain name");
+            if Some(&name) <= inherited.as_ref() {
+                continue;
+            }
             let scopes = vec![Scope::parse("acquire:*").expect("a verb and a prefix")];
             let locks_max = self.dice.pick(&[None, None, Some(2)]);
             let new = KeyAction::New { hash: KeyHash([number; 32]), scopes, expires_in_ms: None, locks_max };

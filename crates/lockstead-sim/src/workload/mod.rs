@@ -18,8 +18,9 @@ use lockstead_core::{Caller, LockKey, LockName, Metadata, Op, RequestId, Ttl};
 use tokio::task::JoinSet;
 
 pub(crate) use self::client::{Call, Client};
-pub(crate) use self::wish::plain_acquire;
-use self::wish::{DELAY_MS_MAX, TTL_MS_MAX};
+pub(crate) use self::holder::at_least_ms;
+use self::wish::DELAY_MS_MAX;
+pub(crate) use self::wish::{TTL_MS_MAX, plain_acquire};
 #[cfg(test)]
 pub(crate) use self::{client::Undecided, wish::Wish};
 use crate::judge::Serial;

@@ -11,7 +11,7 @@ use crate::judge::{Request, Serial, label_of};
 use crate::trace::now;
 use crate::world::EPOCH_MS;
 
-pub(super) const TTL_MS_MAX: u64 = 4_000;
+pub(crate) const TTL_MS_MAX: u64 = 4_000;
 pub(super) const DELAY_MS_MAX: u64 = 800;
 const WAIT_MS_MAX: u64 = 12_000;
 const PERIOD_MS: u64 = 700;

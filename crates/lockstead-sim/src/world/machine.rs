@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use futures::future::BoxFuture;
 use lockstead_core::{NodeId, WallTime};
-use lockstead_raft::JoinAs;
 use lockstead_raft::sim::{Clock, ClockPair, MemoryDisk, StallPoint, Syncs};
+use lockstead_raft::{JoinAs, NewLineage};
 
 use super::process::Process;
 use super::{machine_of, sleep_ms};
@@ -20,6 +20,8 @@ pub(crate) struct Machine {
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) pace: Arc<Pace>,
     pub(crate) disk: MemoryDisk,
+    /// The backup file that the operator has put here, or nothing.
+    pub(crate) backup: Vec<u8>,
     pub(crate) node: Option<Node>,
     pub(crate) process: Option<Process>,
     pub(crate) freeze: Option<Freeze>,
@@ -39,12 +41,18 @@ pub(crate) struct Node {
     pub(crate) is_leaving: bool,
 }
 
-/// The way of an empty node into the cluster.
+/// The way of a node into the cluster.
 #[derive(Clone, Copy)]
 pub(crate) enum Start {
-    Found { founders: u64 },
+    Found {
+        founders: u64,
+    },
     FoundAtLevelOne,
     Join(JoinAs),
+    /// From the machine's backup.
+    Restore(NewLineage),
+    /// From the data that the node has of a lost cluster.
+    Recover(NewLineage),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -99,6 +107,7 @@ impl Machine {
             clocks,
             pace,
             disk,
+            backup: Vec::new(),
             node: None,
             process: None,
             freeze: None,

@@ -153,7 +153,8 @@ impl World {
             stalls: self.stalls(&machine),
         };
         let (config, judge) = (self.plan.config(node), self.judge.clone());
-        let command = Command { parts, bug: self.bug, config, start: node.start, judge };
+        let command =
+            Command { parts, bug: self.bug, config, start: node.start, backup: machine.backup.clone(), judge };
         self.judge.lock().forget_process(node.id);
         machine.process = Some(Process::start(command, &self.dice, machine.clocks.monotonic_ms()));
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use lockstead_raft::sim::{self, Members, Parts};
-use lockstead_raft::{JoinError, Replica, ReplicaConfig};
+use lockstead_raft::{Backup, JoinError, Replica, ReplicaConfig};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
@@ -39,6 +39,7 @@ pub(super) struct Command {
     pub(super) bug: &'static str,
     pub(super) config: ReplicaConfig,
     pub(super) start: Start,
+    pub(super) backup: Vec<u8>,
     /// The source of the members' addresses, for a node that joins.
     pub(super) judge: SharedJudge,
 }
@@ -109,12 +110,18 @@ impl Process {
 
 /// Does what `lockstead serve` does with a replica. Returns the reason why the node ends.
 async fn serve(command: Command, shown: &OnceLock<Arc<Replica>>) -> String {
+    if let Start::Recover(lineage) = command.start {
+        let recovery = sim::recover(&command.parts, &command.config, lineage);
+        if let Err(why) = recovery.await {
+            return why.to_string();
+        }
+    }
     let replica = match sim::open(command.parts, command.bug, command.config).await {
         Ok(replica) => shown.get_or_init(|| replica),
         Err(why) => return why.to_string(),
     };
     let refused = async {
-        match enter(replica, command.start, &command.judge).await {
+        match enter(replica, command.start, &command.backup, &command.judge).await {
             Ok(()) => pending().await,
             Err(why) => why,
         }
@@ -125,11 +132,16 @@ async fn serve(command: Command, shown: &OnceLock<Arc<Replica>>) -> String {
     }
 }
 
-async fn enter(replica: &Replica, start: Start, judge: &SharedJudge) -> Result<(), String> {
+async fn enter(replica: &Replica, start: Start, backup: &[u8], judge: &SharedJudge) -> Result<(), String> {
     match start {
         _ if replica.is_initialised() => Ok(()),
         Start::Found { founders } => replica.found(founders).await.map(drop).map_err(|why| why.to_string()),
         Start::FoundAtLevelOne => sim::found_at_level_one(replica).await.map(drop).map_err(|why| why.to_string()),
+        Start::Restore(lineage) => {
+            let backup = Backup::decode(backup).map_err(|why| why.to_string())?;
+            replica.restore(&backup, lineage).await.map(drop).map_err(|why| why.to_string())
+        }
+        Start::Recover(_) => Err("it belongs to no cluster after its recovery".to_owned()),
         Start::Join(join_as) => loop {
             let Members { all, peers, .. } = judge.lock().members().clone();
             let peers: Vec<_> = all.iter().zip(peers).filter(|(id, _)| **id != replica.id()).map(|it| it.1).collect();
