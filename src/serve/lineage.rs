@@ -11,8 +11,8 @@ use crate::system::read_file;
 
 /// The exclusive upper bound of `--fence-floor`.
 pub(crate) const FENCE_FLOOR_MAX: u64 = FENCE_MAX.0;
-/// The largest backup that is read. A backup has a few hundred bytes, plus some for each key, job and removed node.
-const BACKUP_BYTES_MAX: u64 = 25 * 1_024 * 1_024;
+/// The largest backup that is read. A backup is as large as a snapshot, which has up to 40 MiB.
+const BACKUP_BYTES_MAX: u64 = 48 << 20;
 
 /// A hold-off of this length.
 pub(crate) fn hold_off_of(length: Duration) -> HoldOff {

@@ -8,6 +8,10 @@ use std::process::Output;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use lockstead_chaos::process::isolated;
+use lockstead_core::jobs::Pause;
+use lockstead_core::notes::{LockNotes, LockPause};
+use lockstead_core::{BreakReason, Level, LockKey, LockName};
+use lockstead_raft::Backup;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -194,17 +198,38 @@ fn a_backup_that_does_not_do_is_refused_before_anything_is_written() {
     };
     restore(&bytes[..bytes.len() - 1], &["--bootstrap"], "damaged");
     restore(&altered(bytes.len() - 3, bytes[bytes.len() - 3] ^ 1), &["--bootstrap"], "damaged");
-    restore(&altered(8, lockstead_core::Level::NEWEST.0 + 1), &["--bootstrap"], "newer version");
+    restore(&altered(8, Level::NEWEST.0 + 1), &["--bootstrap"], "newer version");
     restore(b"{}", &["--bootstrap"], "no backup");
     restore(&bytes, &["--join", &api], "only with --bootstrap");
     restore(&bytes, &[], "only with --bootstrap");
 }
 
 #[test]
+fn a_backup_as_large_as_a_snapshot_is_restored_and_saved_again() {
+    let home = TempDir::new().unwrap();
+    let (file, _) = backup_of_one(home.path());
+    let mut backup = Backup::decode(&fs::read(&file).unwrap()).unwrap();
+    // Pauses alone give the size that API keys, jobs and notes reach together at their limits.
+    let pause = Pause { reason: BreakReason::parse("freeze").unwrap(), at: backup.taken_at, by: None };
+    let notes = LockNotes { pause: Some(LockPause { pause, until: None }), ..LockNotes::default() };
+    let names = (0..40_000).map(|number| LockName::parse(&format!("{number:01000}")).unwrap());
+    backup.residue.notes = names.map(|name| (LockKey::in_default(&name), notes.clone())).collect();
+    backup.residue.level = Level::NEWEST;
+    fs::write(&file, backup.encode()).unwrap();
+    assert!(fs::metadata(&file).unwrap().len() > 38 << 20);
+
+    let cluster = Setup::of(1).with_founder_args(&["--restore", text(&file), "--holders-are-dead"]).start();
+    let again = home.path().join("again");
+    must_exit(&save(cluster.api(1), &again, &["--timeout", "1m"]), 0);
+    let saved = Backup::decode(&fs::read(&again).unwrap()).unwrap();
+    assert_eq!(saved.residue.notes.pauses(), 40_000);
+}
+
+#[test]
 fn a_backup_from_the_future_is_refused_in_one_line() {
     let home = TempDir::new().unwrap();
     let (file, _) = backup_of_one(home.path());
-    let mut backup = lockstead_raft::Backup::decode(&fs::read(&file).unwrap()).unwrap();
+    let mut backup = Backup::decode(&fs::read(&file).unwrap()).unwrap();
     backup.taken_at.0 += 3_600_000;
     fs::write(&file, backup.encode()).unwrap();
     let dir = home.path().join("data");

@@ -33,7 +33,8 @@ use crate::types::request::unsigned_ms;
 pub(crate) const ANSWER_GRACE: Duration = Duration::from_millis(REQUEST_GRACE_MS + 1_000);
 const IDLE: Duration = Duration::from_secs(15);
 const IDLE_PER_NODE_MAX: usize = 64;
-const ANSWER_BYTES_MAX: usize = 32 << 20;
+/// The largest response is a backup, which has up to 40 MiB.
+const ANSWER_BYTES_MAX: usize = 48 << 20;
 /// A timer that fires this late shows that the runtime was blocked.
 pub(crate) const LATE: Duration = Duration::from_millis(100);
 /// How often a try gets more time for that reason, and how much.
