@@ -49,7 +49,11 @@ fn receive_files() -> Vec<RawFd> {
 /// This holder may outlive exec, and must not keep the caller's pipes and other locks open then. This runs before the
 /// process opens anything itself.
 pub(super) fn close_other_descriptors(locked_files: &[RawFd]) {
-    for descriptor in further_descriptors().into_iter().filter(|it| !locked_files.contains(it)) {
+    close(further_descriptors().into_iter().filter(|it| !locked_files.contains(it)));
+}
+
+fn close(descriptors: impl IntoIterator<Item = RawFd>) {
+    for descriptor in descriptors {
         let _closed = nix::unistd::close(descriptor);
     }
 }
@@ -65,7 +69,8 @@ pub(super) async fn hold(args: &ExecHoldArgs, messages: &mut Messages, times: Ti
             job.command_has_finished();
             leftovers
         }
-        Some(_) => return,
+        // The next waiter need not wait until this process has exited.
+        Some(_) => return close(locked_files),
         None => {
             job.stop(times, None).await;
             Leftovers::default()

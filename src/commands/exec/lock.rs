@@ -46,6 +46,8 @@ pub(super) struct Lock {
 enum Kind {
     Cluster(KnownLease),
     File(HeldFile),
+    /// A file lock in which exec has no part any more.
+    Closed,
 }
 
 /// The newest lease that exec has heard of.
@@ -143,7 +145,7 @@ impl Lock {
     pub(super) fn lease(&self) -> Option<Lease> {
         match &self.kind {
             Kind::Cluster(known) => Some(known.lease),
-            Kind::File(_) => None,
+            Kind::File(_) | Kind::Closed => None,
         }
     }
 
@@ -160,6 +162,14 @@ impl Lock {
     pub(super) fn unlock_file(self) {
         if let Kind::File(file) = self.kind {
             file.unlock();
+        }
+    }
+
+    /// Ends exec's own part in a file lock, so that the next waiter need not wait until exec has exited.
+    pub(super) fn close_file(&mut self) {
+        match std::mem::replace(&mut self.kind, Kind::Closed) {
+            Kind::File(file) => file.close(),
+            other => self.kind = other,
         }
     }
 
@@ -184,6 +194,7 @@ impl Lock {
         let known = match &mut self.kind {
             Kind::Cluster(known) => known,
             Kind::File(file) => return file.check(),
+            Kind::Closed => return false,
         };
         self.messages.send(&ExecMessage::GetLease).await;
         while let Ok(Some(HolderMessage::Held { lease, .. })) = timeout(known.times.ttl, self.messages.receive()).await
@@ -201,6 +212,7 @@ impl Lock {
         let known = match &mut self.kind {
             Kind::Cluster(known) => known,
             Kind::File(file) => return file.until_lost().await,
+            Kind::Closed => return,
         };
         loop {
             tokio::select! {

@@ -4,7 +4,7 @@
 //! ended. The files are unlocked only if a process that has them outlives the job: exec before a retry, or a daemon.
 
 use std::mem::ManuallyDrop;
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::time::Duration;
 
 use lockstead_flock::FileLock;
@@ -51,6 +51,13 @@ impl HeldFile {
     pub(super) fn unlock(self) {
         if let Err(error) = ManuallyDrop::into_inner(self.lock).release() {
             say(&error.to_string());
+        }
+    }
+
+    /// Closes the files as the end of exec would. The lock stays with whoever else has them open.
+    pub(super) fn close(self) {
+        for file in self.lock.descriptors() {
+            let _closed = nix::unistd::close(file.as_raw_fd());
         }
     }
 

@@ -164,6 +164,9 @@ impl<'a> Supervisor<'a> {
             run.lock.tell_holder(&ExecMessage::Linger(run.job.processes().ids())).await;
             return Ok(Ran { exit, wants_retry: false });
         }
+        if run.lock.is_file() && !run.wants_retry() && !run.job.processes().has_daemons() {
+            run.lock.close_file();
+        }
         let (exit, was_held) = self.end_hold(&mut run.lock, exit).await;
         let wants_retry = run.wants_retry() && was_held && self.interruption.is_none();
         if wants_retry || run.job.processes().has_daemons() {
