@@ -8,7 +8,7 @@ use lockstead_client::api::PastHold;
 
 use super::args::ExecArgs;
 use crate::holders::{hints, labels};
-use crate::output::{Exit, Failure, quoted};
+use crate::output::{Exit, Failure, quoted, say};
 
 /// The longest wait for the locks of a pool on which the command has not failed.
 const UNTRIED_WAIT_MAX: Duration = Duration::from_mins(1);
@@ -54,7 +54,8 @@ impl Earlier {
         (!names.is_empty() && !wait.is_zero()).then_some(Untried { names, wait })
     }
 
-    /// With `--sequence`, fails if one of the locks was granted without this number since the last run.
+    /// With `--sequence`, fails if one of the locks was granted without this number since the last run. If the history
+    /// can't tell, it only warns, because retries must also work on a cluster without a history.
     ///
     /// Only with the `fence` of the retry's own grant is it sure that every such hold has ended, and is in the history. But
     /// that grant stores the number again, so the holder also asks before it.
@@ -71,23 +72,30 @@ impl Earlier {
         let is_rollback = |hold: &&PastHold| {
             hold.fence.0 > last_run && hold.why != "given_back" && !hints::has_sequence(&hold.metadata, number)
         };
+        let mut doubt = None;
         for name in args.terms.names(&args.name) {
             let history = match client.history(name, HOLDS_MAX).await {
-                // The acquire waits for longer, and says what is wrong.
-                Err(_) if fence.is_none() => return Ok(()),
-                reply => reply?.outcome,
-            };
-            let is_whole = history.holds.iter().any(|hold| hold.fence.0 == last_run && hold.ended_at >= history.since);
-            let why = match history.holds.iter().find(is_rollback) {
-                Some(hold) => {
-                    let how = if hold.metadata.contains_key(hints::SEQUENCE) { "with another" } else { "without a" };
-                    let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
-                    format!("{} was granted {how} number meanwhile, to {who}", quoted(name))
+                Ok(reply) => reply.outcome,
+                Err(error) => {
+                    doubt = Some(format!("the history of {} can't be read: {error}", quoted(name)));
+                    break;
                 }
-                None if is_whole || fence.is_none() => continue,
-                None => format!("the node's history of {} doesn't reach back to the failed run", quoted(name)),
             };
-            return Err(Failure::new(Exit::Busy, format!("no further retry, since it might undo a rollback: {why}")));
+            if let Some(hold) = history.holds.iter().find(is_rollback) {
+                let how = if hold.metadata.contains_key(hints::SEQUENCE) { "with another" } else { "without a" };
+                let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
+                let why = format!("{} was granted {how} number meanwhile, to {who}", quoted(name));
+                return Err(Failure::new(
+                    Exit::Busy,
+                    format!("no further retry, since it might undo a rollback: {why}"),
+                ));
+            }
+            if !history.holds.iter().any(|hold| hold.fence.0 == last_run && hold.ended_at >= history.since) {
+                doubt = Some(format!("the node's history of {} doesn't reach back to the failed run", quoted(name)));
+            }
+        }
+        if let Some(why) = doubt.filter(|_| fence.is_some()) {
+            say(&format!("warning: if there was a rollback meanwhile, this retry undoes it: {why}"));
         }
         Ok(())
     }
