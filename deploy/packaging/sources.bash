@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154 # The variables are those of deploy/release.
-# The parts of a release that are the same for every CPU: the clients, the crates and the chart.
+# The parts of a release that are the same for every CPU: the clients, the crates, the chart and the manual.
 
 wrong_version() { fail "the version in $1 is not $version, as in Cargo.toml"; }
 
@@ -101,4 +101,10 @@ make_branches() {
 make_chart() {
     quietly helm package deploy/chart --destination "$made"
     expect_file "$made/lockstead-$version.tgz" deploy/chart/Chart.yaml
+}
+
+make_manual() {
+    local tree=$work/lockstead-$version-manual
+    python3 deploy/manual/build.py "$version" "$tree"
+    pack "$tree"
 }

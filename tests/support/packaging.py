@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.support.commands import run
 from tests.support.product import under_test
-from tests.support.tools import Conda, Crate, Debian
+from tests.support.tools import JAVA, NODE, PHP, PYTHON_PACKAGES, RUBY, Conda, Crate, Debian
 
 # Neither Debian nor conda-forge has it. Only its busiest crates are optimised.
 CARGO_ABOUT = Crate(
@@ -16,7 +16,19 @@ CARGO_ABOUT = Crate(
     *(f"--config=profile.dev.package.{crate}.opt-level=2" for crate in ("regex-automata", "regex-syntax", "spdx")),
 )
 HELM = Conda("kubernetes-helm=4.2.0")
+MDBOOK = Conda("mdbook=0.5.2")
 IMAGE_TOOLS = Debian("buildah", "gcc", "git", "readelf=binutils"), CARGO_ABOUT
+RELEASE_TOOLS = Debian("composer", "npm"), JAVA, NODE, PHP, RUBY, *IMAGE_TOOLS, HELM, MDBOOK, PYTHON_PACKAGES
+# To build for arm64 on x86-64.
+CROSS_TOOLS = Debian(
+    "aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu",
+    "/usr/aarch64-linux-gnu/lib/libc.a=libc6-dev-arm64-cross",
+    "qemu-aarch64=qemu-user",
+    # The LLVM of Debian's Rust needs these.
+    "/usr/lib/x86_64-linux-gnu/libedit.so.2=libedit2",
+    "/usr/lib/x86_64-linux-gnu/libxml2.so.2=libxml2",
+    "/usr/lib/x86_64-linux-gnu/libz3.so.4=libz3-4",
+)
 BUILD_SECONDS_MAX = 3_600
 
 

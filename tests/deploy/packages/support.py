@@ -11,15 +11,12 @@ from pathlib import Path
 import pytest
 
 from tests.support.expect import Unexpected
-from tests.support.packaging import HELM, IMAGE_TOOLS
+from tests.support.packaging import RELEASE_TOOLS
 from tests.support.product import TARGET, under_test
-from tests.support.tools import AS_ROOT, JAVA, NODE, PHP, PYTHON_PACKAGES, RUBY, Debian
+from tests.support.tools import AS_ROOT
 
 # For each test that takes the fixture `release`, which builds all parts.
-RELEASE_MARKS = [
-    pytest.mark.full,
-    pytest.mark.needs(AS_ROOT, Debian("composer", "npm"), JAVA, NODE, PHP, RUBY, *IMAGE_TOOLS, HELM, PYTHON_PACKAGES),
-]
+RELEASE_MARKS = [pytest.mark.full, pytest.mark.needs(AS_ROOT, *RELEASE_TOOLS)]
 ARCH = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
 # Where the docs have the commands that install a client.
 SOURCES = {

@@ -10,9 +10,9 @@ import pytest
 from tests.deploy.packages import notices
 from tests.deploy.packages.support import check, run
 from tests.support.cluster import Cluster
-from tests.support.packaging import IMAGE_TOOLS, make_release
+from tests.support.packaging import CROSS_TOOLS, IMAGE_TOOLS, make_release
 from tests.support.product import under_test
-from tests.support.tools import AS_ROOT, PYTHON_PACKAGES, Debian, Fetched, call
+from tests.support.tools import AS_ROOT, PYTHON_PACKAGES, Fetched, call
 
 RUST_TARGET = "aarch64-unknown-linux-gnu"
 
@@ -52,15 +52,6 @@ class RustForArm64(Fetched):
         shutil.rmtree(apt)
 
 
-CROSS_TOOLS = Debian(
-    "aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu",
-    "/usr/aarch64-linux-gnu/lib/libc.a=libc6-dev-arm64-cross",
-    "qemu-aarch64=qemu-user",
-    # The LLVM of Debian's Rust needs these.
-    "/usr/lib/x86_64-linux-gnu/libedit.so.2=libedit2",
-    "/usr/lib/x86_64-linux-gnu/libxml2.so.2=libxml2",
-    "/usr/lib/x86_64-linux-gnu/libz3.so.4=libz3-4",
-)
 RUST = RustForArm64("rustc-web", "libstd-rust-web-dev", "libstd-rust-web-dev:arm64")
 pytestmark = [pytest.mark.full, pytest.mark.needs(AS_ROOT, CROSS_TOOLS, *IMAGE_TOOLS, PYTHON_PACKAGES, RUST)]
 
