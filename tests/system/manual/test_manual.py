@@ -1,0 +1,58 @@
+"""The manual's site, as deploy/release packs it."""
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support.commands import run
+from tests.support.packaging import MDBOOK, make_release
+from tests.support.product import under_test
+from tests.support.tools import LYCHEE
+from tests.system.page.browser import BROWSER
+
+pytestmark = pytest.mark.needs(MDBOOK)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    files = tmp_path_factory.mktemp("files")
+    folder = tmp_path_factory.mktemp("site")
+    make_release(files, "manual")
+    run("tar", "-xzf", *files.glob("*-manual.tar.gz"), "--strip-components=1", cwd=folder)
+    return folder
+
+
+@pytest.mark.needs(LYCHEE)
+def test_links_and_anchors_are_not_broken(site: Path) -> None:
+    run("lychee", "--offline", "--include-fragments", "--no-progress", "--mode=plain", *site.rglob("*.html"))
+
+
+@pytest.mark.needs(*BROWSER)
+@pytest.mark.parametrize("width_px", [1280, 375], ids=["desktop", "phone"])
+def test_search_works_without_a_network(site: Path, width_px: int) -> None:
+    run("node", Path(__file__).with_name("search.mjs"), site.as_uri(), width_px)
+
+
+@pytest.mark.parametrize(
+    ("page", "text", "error"),
+    [
+        ("CHANGELOG.md", "# Changes", "Add these pages to docs/SUMMARY.md: CHANGELOG.md"),
+        ("README.md", "See [the code](gone.rs).", "README.md links to gone.rs"),
+        ("README.md", "Give it a <name> first.", "unclosed HTML tag `<name>`"),
+    ],
+    ids=["unlisted_page", "missing_file", "hidden_text"],
+)
+def test_a_mistake_fails_the_build(tmp_path: Path, page: str, text: str, error: str) -> None:
+    shutil.copytree(under_test().tree / "deploy/manual", tmp_path / "deploy/manual")
+    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/SUMMARY.md").write_text("- [Start](../README.md)\n")
+    (tmp_path / "README.md").write_text("# Start")
+    (tmp_path / page).write_text(text)
+
+    command = sys.executable, "deploy/manual/build.py", "1.0.0", "site"
+    built = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert built.returncode != 0
+    assert error in built.stderr
