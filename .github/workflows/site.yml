@@ -1,0 +1,28 @@
+# Puts the manual of a published release on GitHub Pages.
+name: Site
+
+on:
+  release:
+    types: [released]
+
+permissions:
+  contents: read
+  id-token: write
+  pages: write
+
+jobs:
+  deploy:
+    runs-on: ubuntu-24.04
+    environment: github-pages
+    steps:
+      - run: |
+          gh release download "$GITHUB_REF_NAME" --pattern '*-manual.tar.gz'
+          mkdir site
+          tar -xzf ./*-manual.tar.gz --strip-components=1 --directory site
+        env:
+          GH_REPO: ${{ github.repository }}
+          GH_TOKEN: ${{ github.token }}
+      - uses: actions/upload-pages-artifact@v4
+        with:
+          path: site
+      - uses: actions/deploy-pages@v4
