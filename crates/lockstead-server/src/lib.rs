@@ -41,6 +41,7 @@ mod pager;
 mod redis;
 mod refused;
 mod serve;
+mod sim;
 mod unsent;
 
 pub use config::ServerConfig;
@@ -51,3 +52,5 @@ pub use node::{Admin, Locks, Node};
 #[doc(hidden)]
 pub use redis::settle_swap;
 pub use serve::{serve, serve_with_redis, spawn, spawn_with_redis};
+#[doc(hidden)]
+pub use sim::SimulatedServer;

@@ -22,7 +22,7 @@ use tracing::debug;
 
 use super::service::HttpService;
 use crate::config::ServerConfig;
-use crate::net::{Activity, ConnectionHandle, close_socket, open_socket};
+use crate::net::{Activity, Client, ConnectionHandle, SeesClose, close_socket, open_socket};
 use crate::node::Node;
 
 /// The size limit for a request's line and headers. Above it, hyper responds with 431. A get of the longest lock name,
@@ -40,27 +40,30 @@ pub(crate) async fn serve_connection<N: Node>(
     service: HttpService<N>,
     handle: ConnectionHandle,
 ) {
-    {
-        let (shared, (reader, writer)) = (Arc::clone(&service.shared), stream.split());
-        if let Some((stream, client)) = open_socket(reader, writer.as_ref(), &shared.config, &handle).await {
-            let respond = service_fn(|request| service.clone().respond(Arc::clone(&handle.activity), client, request));
-            let mut connection = http1_builder().serve_connection(TokioIo::new(stream), respond);
-            drive(
-                &mut connection,
-                &mut Timeouts::new(&shared.config, &handle.activity),
-                &handle.close,
-                &shared.shutdown,
-            )
-            .await;
-        }
+    let (reader, writer) = stream.split();
+    if let Some((stream, client)) = open_socket(reader, writer.as_ref(), &service.shared.config, &handle).await {
+        serve_requests(stream, client, &service, &handle).await;
     }
     close_socket(stream, &handle).await;
+}
+
+/// Serves the requests of a connection that is past its TLS handshake.
+pub(crate) async fn serve_requests<N: Node>(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    client: Client<impl SeesClose>,
+    service: &HttpService<N>,
+    handle: &ConnectionHandle,
+) {
+    let respond = service_fn(|request| service.clone().respond(Arc::clone(&handle.activity), client, request));
+    let mut connection = http1_builder().serve_connection(TokioIo::new(stream), respond);
+    let mut timeouts = Timeouts::new(&service.shared.config, &handle.activity);
+    drive(&mut connection, &mut timeouts, &handle.close, &service.shared.shutdown).await;
 }
 
 /// The settings of hyper:
 /// - Its header timeout is off, for the reason in this module's doc.
 /// - `half_close` stays off, so that a client that closes while it waits counts as gone, and its request is dropped at
-///   once. hyper notices the close only if there is no unread input, so [`crate::net::Client`] checks too.
+///   once. hyper notices the close only if there is no unread input, so [`Client`] checks too.
 /// - `pipeline_flush` stays off. It holds back a response while there is unread input, and hyper 1.12 then closes a
 ///   connection with a broken or unwanted body before it has written the response.
 fn http1_builder() -> http1::Builder {

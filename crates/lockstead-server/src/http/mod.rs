@@ -30,6 +30,6 @@ mod state;
 mod state_age;
 mod streams;
 
-pub(crate) use connection::serve_connection;
+pub(crate) use connection::{serve_connection, serve_requests};
 pub(crate) use service::HttpService;
 pub use starting::serve_while_starting;

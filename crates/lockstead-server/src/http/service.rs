@@ -28,7 +28,7 @@ use super::{long_body, observed, routes};
 use crate::config::ServerConfig;
 use crate::gate::Gate;
 use crate::metrics::Metrics;
-use crate::net::{Activity, Client};
+use crate::net::{Activity, Client, SeesClose};
 use crate::node::Node;
 use crate::refused::Refused;
 use crate::unsent::Unsent;
@@ -71,7 +71,7 @@ impl<N: Node> HttpService<N> {
     pub(super) fn respond(
         mut self,
         activity: Arc<Activity>,
-        client: Client<'_>,
+        client: Client<impl SeesClose>,
         request: Request<Incoming>,
     ) -> impl Future<Output = io::Result<Response>> {
         // Do this outside the async block. Otherwise the future would contain the request, and be larger to move.

@@ -12,5 +12,5 @@ mod workers;
 
 pub(crate) use activity::Activity;
 pub(crate) use connections::{ConnectionHandle, Connections};
-pub(crate) use socket::{Client, Sender, close_socket, linger, open_socket};
+pub(crate) use socket::{Client, SeesClose, Sender, close_socket, linger, open_socket};
 pub(crate) use workers::Workers;

@@ -45,20 +45,39 @@ impl Sender {
     }
 }
 
+/// A socket that can tell whether its client has closed it, without reading its input.
+pub(crate) trait SeesClose: Copy {
+    /// Waits until the runtime has seen the close.
+    fn until_left(self) -> impl Future<Output = ()> + Send;
+
+    /// Asks the kernel.
+    fn has_left(self) -> bool;
+}
+
+impl SeesClose for &TcpStream {
+    fn until_left(self) -> impl Future<Output = ()> + Send {
+        until_left(self)
+    }
+
+    fn has_left(self) -> bool {
+        has_left(self)
+    }
+}
+
 /// The client at the other end of a connection.
 #[derive(Clone, Copy)]
-pub(crate) struct Client<'a> {
-    socket: &'a TcpStream,
+pub(crate) struct Client<S> {
+    pub(crate) socket: S,
     pub(crate) sender: Sender,
 }
 
-impl Client<'_> {
+impl<S: SeesClose> Client<S> {
     /// Runs `call` as long as the client stays connected. It notices a close even behind input that nobody has read.
     ///
     /// # Errors
     /// The client has closed or reset the connection, or shut down its sending half. The caller must drop `call`.
     pub(crate) async fn while_connected<T>(self, mut call: Pin<&mut impl Future<Output = T>>) -> io::Result<T> {
-        let mut leaving = pin!(until_left(self.socket));
+        let mut leaving = pin!(self.socket.until_left());
         let mut probe_at = Instant::now();
         poll_fn(|cx| {
             // After a stall, the runtime may wake `call` before it has seen the close. So ask the kernel directly.
@@ -67,7 +86,7 @@ impl Client<'_> {
             if is_probe_due {
                 probe_at = now + PROBE_INTERVAL;
             }
-            if leaving.as_mut().poll(cx).is_ready() || (is_probe_due && has_left(self.socket)) {
+            if leaving.as_mut().poll(cx).is_ready() || (is_probe_due && self.socket.has_left()) {
                 return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
             }
             call.as_mut().poll(cx).map(Ok)
@@ -142,7 +161,7 @@ pub(crate) async fn open_socket<'a>(
     socket: &'a TcpStream,
     config: &ServerConfig,
     handle: &ConnectionHandle,
-) -> Option<(impl AsyncRead + AsyncWrite + Unpin + use<'a>, Client<'a>)> {
+) -> Option<(impl AsyncRead + AsyncWrite + Unpin + use<'a>, Client<&'a TcpStream>)> {
     let observed = ObservedSocket { reader, socket, activity: Arc::clone(&handle.activity) };
     let (stream, role) = match &config.tls {
         None => (Either::Left(observed), None),

@@ -110,7 +110,7 @@ impl<N: Node> Redis<N> {
     async fn serve(
         &self,
         mut stream: impl AsyncRead + AsyncWrite + Unpin,
-        client: Client<'_>,
+        client: Client<&TcpStream>,
         handle: &ConnectionHandle,
     ) -> io::Result<()> {
         let config = &self.config;
@@ -179,7 +179,7 @@ impl<N: Node> Redis<N> {
         &self,
         session: &mut Session<'_, N>,
         input: &mut Input,
-        client: Client<'_>,
+        client: Client<&TcpStream>,
         handle: &ConnectionHandle,
     ) -> io::Result<(Vec<Reply>, bool)> {
         handle.activity.enter_busy();
