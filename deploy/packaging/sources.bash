@@ -56,7 +56,7 @@ make_ruby() {
 
 # Not verified here, because that compiles everything once more. tests/deploy/packages builds from these files.
 make_crates() {
-    quietly cargo package --locked --workspace --exclude lockstead-chaos --exclude lockstead-sim \
+    quietly cargo package --locked --workspace --exclude lockstead-chaos --exclude 'lockstead-sim*' \
         --no-verify --allow-dirty \
         --target-dir "$work/cargo"
     mv "$work"/cargo/package/*.crate "$made"

@@ -9,6 +9,7 @@
 //! | `scenarios` | tests that say themselves what happens, under the same judge |
 //! | `world` | machines, processes and the network |
 //! | `workload`, `faults`, `incidents`, `operator` | what is done to the cluster |
+//! | `programs` | callers of the real client, and their faults |
 //! | `judge` | the checks |
 //! | `trace`, `tally`, `report` | the record of a run |
 
@@ -18,6 +19,7 @@ mod incidents;
 mod judge;
 mod operator;
 mod plan;
+mod programs;
 mod report;
 #[cfg(test)]
 mod scenarios;
@@ -38,6 +40,9 @@ pub use self::report::{Line, Report, Rule, Violation, replay_command};
 pub use self::tally::Tally;
 use self::world::{UNSEEDED, World, runtime, sleep_ms};
 
+/// The seeds that are multiples of this run programs, which use the real client and the real HTTP server.
+pub const PROGRAMS_EVERY: u64 = 4;
+
 /// Checks that this build and its environment can run seeds.
 ///
 /// # Errors
@@ -50,7 +55,9 @@ pub fn check_setup() -> Result<(), String> {
 #[must_use]
 pub fn run(seed: u64, bug: &'static str) -> Report {
     let dice = Dice::new(seed);
-    play(seed, bug, Plan::draw(&dice), dice, script::play)
+    let plan = Plan::draw(&dice);
+    let plan = if seed.is_multiple_of(PROGRAMS_EVERY) { plan.with_programs(&dice) } else { plan };
+    play(seed, bug, plan, dice, script::play)
 }
 
 /// Runs a script until its end or the first violation.

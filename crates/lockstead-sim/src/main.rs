@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use clap::builder::PossibleValuesParser;
-use lockstead_sim::{Report, Tally, check_setup, replay_command, run};
+use lockstead_sim::{PROGRAMS_EVERY, Report, Tally, check_setup, replay_command, run};
 
 /// With this many seeds or more, a rare path that none has reached is a failure.
 const MANY_SEEDS: u64 = 200;
@@ -35,6 +35,9 @@ struct Args {
     /// Plant the bug of this name in every node
     #[arg(long, value_parser = PossibleValuesParser::new(lockstead_raft::sim::bugs()))]
     bug: Option<String>,
+    /// Run only the seeds that use the real client: every fourth
+    #[arg(long)]
+    programs: bool,
     /// Print the full trace of each run when it ends
     #[arg(long)]
     trace: bool,
@@ -76,6 +79,8 @@ fn main() -> ExitCode {
 #[expect(clippy::disallowed_methods, reason = "the real time that the simulator takes")]
 fn run_all(args: &Args) -> io::Result<bool> {
     let first = args.seed.unwrap_or_else(|| RandomState::new().hash_one(0) % 1_000_000_000_000);
+    let step = if args.programs { PROGRAMS_EVERY } else { 1 };
+    let first = first - first % step;
     let bug: &'static str = args.bug.clone().unwrap_or_default().leak();
     let seeds = args.seeds.unwrap_or(if args.seed.is_some() { 1 } else { MANY_SEEDS });
     let jobs = args.jobs.or(thread::available_parallelism().ok()).map_or(1, NonZeroUsize::get);
@@ -85,7 +90,7 @@ fn run_all(args: &Args) -> io::Result<bool> {
         let begun = totals.seeds + running.len() as u64;
         let has_more = begun == 0 || args.time.map_or(begun < seeds, |time| start.elapsed() < time);
         if has_more && running.len() < jobs && (totals.failures == 0 || args.keep_going) {
-            let seed = first.wrapping_add(begun);
+            let seed = first.wrapping_add(begun * step);
             running.insert(seed, Instant::now());
             spawn(seed, bug, report_in.clone())?;
             continue;
@@ -102,7 +107,7 @@ fn run_all(args: &Args) -> io::Result<bool> {
             }
         }
     }
-    totals.print(first, start.elapsed(), &mut out)
+    totals.print(first, args, start.elapsed(), &mut out)
 }
 
 fn spawn(seed: u64, bug: &'static str, report_in: Sender<Report>) -> io::Result<()> {
@@ -126,12 +131,12 @@ impl Totals {
     }
 
     /// Prints the summary, and returns whether all is well.
-    fn print(&self, first: u64, took: Duration, out: &mut impl io::Write) -> io::Result<bool> {
+    fn print(&self, first: u64, args: &Args, took: Duration, out: &mut impl io::Write) -> io::Result<bool> {
         let Self { seeds, failures, simulated_ms, tally } = self;
         let in_words = |seconds| humantime::format_duration(Duration::from_secs(seconds));
         let (simulated, took) = (in_words(simulated_ms / 1_000), in_words(took.as_secs()));
         writeln!(out, "{tally}seeds: {seeds}, from {first} on. Simulated: {simulated}, in {took}. Failed: {failures}")?;
-        let unreached = if *seeds >= MANY_SEEDS { tally.unreached() } else { Vec::new() };
+        let unreached = if *seeds >= MANY_SEEDS && !args.programs { tally.unreached() } else { Vec::new() };
         if !unreached.is_empty() {
             writeln!(out, "No seed has reached: {}", unreached.join(", "))?;
         }

@@ -90,6 +90,10 @@ pub enum Rule {
     Durable,
     /// Without faults, what is due happens at once: a grant to a waiter that fits, and the end of a wait or a hold.
     Prompt,
+    /// A guard is lost only for a true reason, says so at once, and stays lost.
+    Losses,
+    /// A call of the real client ends in time. If the cluster is well, it gets its lock or a true refusal.
+    Served,
     /// No snapshot holds a lock.
     BareSnapshots,
     /// A majority whose nodes reach each other grants locks, and ends expired ones, within a bound. No node

@@ -51,9 +51,16 @@ pub(crate) enum Rare {
     OldCopy,
     ElectionJudged,
     RestartBesideFault,
+    GuardExpired,
+    GuardBroken,
+    GuardsShare,
+    CallDropped,
+    CallServed,
+    Detour,
+    LateCleanUp,
 }
 
-const NAMED: [(Rare, &str); 46] = [
+const NAMED: [(Rare, &str); 53] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -100,6 +107,13 @@ const NAMED: [(Rare, &str); 46] = [
     (Rare::OldCopy, "an old copy of a disk refused"),
     (Rare::ElectionJudged, "an election whose terms were counted"),
     (Rare::RestartBesideFault, "a restart during a lasting fault"),
+    (Rare::GuardExpired, "a guard that expired"),
+    (Rare::GuardBroken, "a guard whose lock was broken"),
+    (Rare::GuardsShare, "two guards with one token"),
+    (Rare::CallDropped, "a call that its program dropped"),
+    (Rare::CallServed, "a call whose result was checked in a calm"),
+    (Rare::Detour, "a program that lost one node in a calm"),
+    (Rare::LateCleanUp, "a hold that a client ended long after its caller"),
 ];
 
 /// How often each rare path was reached.

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
 
 /// Each crate of the workspace, and the crates of the workspace that it may name: dependencies point inwards.
-const DIRECTIONS: [(&str, &[&str]); 10] = [
+const DIRECTIONS: [(&str, &[&str]); 11] = [
     ("lockstead-core", &[]),
     ("lockstead-api", &["lockstead-core"]),
     ("lockstead-flock", &[]),
@@ -20,7 +20,11 @@ const DIRECTIONS: [(&str, &[&str]); 10] = [
     ("lockstead-raft", &["lockstead-api", "lockstead-core", "lockstead-flock"]),
     ("lockstead-client", &["lockstead-api", "lockstead-core", "lockstead-flock"]),
     ("lockstead-bench", &["lockstead-client"]),
-    ("lockstead-sim", &["lockstead-api", "lockstead-core", "lockstead-raft", "lockstead-server"]),
+    (
+        "lockstead-sim",
+        &["lockstead-api", "lockstead-core", "lockstead-raft", "lockstead-server", "lockstead-sim-client"],
+    ),
+    ("lockstead-sim-client", &["lockstead-api", "lockstead-core", "lockstead-flock"]),
     ("lockstead-server", &["lockstead-api", "lockstead-core", "lockstead-raft"]),
     (
         "lockstead",

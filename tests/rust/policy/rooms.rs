@@ -153,6 +153,17 @@ fn a_replica_reaches_its_machine_only_through_the_host() {
     assert_eq!(found, [""; 0]);
 }
 
+/// Otherwise the programs of the simulator would share it, even across seeds.
+#[test]
+fn each_static_of_the_client_has_a_value_for_each_process() {
+    let simulated = files(CLIENT).into_iter().filter(|(name, _)| !name.starts_with("host/") && name != "blocking.rs");
+    for (name, text) in simulated {
+        for (number, line) in code_lines(&text).filter(|(_, line)| line.split(' ').any(|word| word == "static")) {
+            assert!(line.contains(": PerProcess<"), "{name}:{number}");
+        }
+    }
+}
+
 /// Programs filter by the targets, which would otherwise change whenever a file moves.
 #[test]
 fn each_log_line_of_the_client_names_its_target() {

@@ -1,11 +1,9 @@
 //! A lock by its name: its options, and the calls that take it.
 
-use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
-use std::{env, process};
 
 use futures::future::OptionFuture;
 use lockstead_api::Secret;
@@ -17,7 +15,7 @@ use crate::calls::client::Client;
 #[cfg(unix)]
 use crate::calls::files;
 use crate::guards::guard::Guard;
-use crate::host::platform::host_name;
+use crate::host::process::this_program;
 use crate::tokens::process::{Caller, GuardRequest, Repeatable, is_in_its_own_way};
 use crate::tokens::standing::Ended;
 use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
@@ -65,17 +63,6 @@ impl Client {
         lock.terms.any_of = Some(names);
         lock
     }
-}
-
-/// What others see of a holder that says nothing else of itself.
-fn this_program() -> BTreeMap<String, String> {
-    let program = env::current_exe().unwrap_or_default();
-    let known = [
-        ("host", host_name()),
-        ("pid", process::id().to_string()),
-        ("program", program.file_name().unwrap_or_default().to_string_lossy().into_owned()),
-    ];
-    known.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
 /// # Options

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use lockstead_api::{JobResult, Secret};
 
+use crate::host::process::PerProcess;
 use crate::tokens::release::release_run;
 use crate::tries::nodes::Nodes;
 use crate::types::error::CallError;
@@ -21,9 +22,9 @@ use crate::types::error::CallError;
 /// The oldest note is dropped to make room for more.
 const NOTES_MAX: usize = 10_000;
 
-static NOTES: Mutex<Notes> =
-    Mutex::new(Notes { by_number: BTreeMap::new(), by_token: BTreeSet::new(), next_number: 0 });
+static NOTES: PerProcess<Mutex<Notes>> = PerProcess::new(Mutex::default);
 
+#[derive(Default)]
 struct Notes {
     /// The oldest comes first.
     by_number: BTreeMap<u64, LateRelease>,

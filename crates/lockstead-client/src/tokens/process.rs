@@ -13,8 +13,7 @@ use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
@@ -24,6 +23,7 @@ use tokio::sync::Notify;
 use tokio::task;
 
 use crate::host::clock::Moment;
+use crate::host::process::PerProcess;
 use crate::tokens::late_releases::Note;
 use crate::tokens::release::release_run;
 use crate::tokens::standing::{LostReason, Standing};
@@ -32,15 +32,16 @@ use crate::types::lease::Lease;
 use crate::types::request::Acquire;
 use crate::types::terms::AcquireTerms;
 
-static REGISTRY: LazyLock<Mutex<Registry>> = LazyLock::new(Mutex::default);
+static REGISTRY: PerProcess<Mutex<Registry>> = PerProcess::new(Mutex::default);
 /// Rings when a call in flight has ended.
-static CALL_ENDED: Notify = Notify::const_new();
+static CALL_ENDED: PerProcess<Notify> = PerProcess::new(Notify::new);
 
 #[derive(Default)]
 struct Registry {
     /// The guards under the hash of each of their names, and their numbers. A tree stays small, and never stops all
     /// callers to grow.
     guards: BTreeMap<(u64, u64), Arc<RegisteredGuard>>,
+    next_number: u64,
     hasher: RandomState,
     /// Only for request ids that are in use.
     calls: HashMap<Repeatable, Calls>,
@@ -326,8 +327,10 @@ impl Caller {
 
 impl RegisteredGuard {
     pub(crate) fn register(self) -> Registration {
-        static NUMBERS: AtomicU64 = AtomicU64::new(0);
-        let (number, guard, mut registry) = (NUMBERS.fetch_add(1, Ordering::Relaxed), Arc::new(self), registry());
+        let guard = Arc::new(self);
+        let mut registry = registry();
+        let number = registry.next_number;
+        registry.next_number += 1;
         if let Some((request, token)) = guard.acquire.repeatable.as_ref().zip(guard.token.as_ref())
             && registry.is_freed(request, token)
         {

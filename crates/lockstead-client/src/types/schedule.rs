@@ -9,6 +9,7 @@ use lockstead_api::{AcquireRequest, MoreDetail, PauseBody, RunBody, rfc3339};
 use lockstead_core::WallTime;
 use lockstead_core::units::in_words;
 
+use crate::host::process::PerProcess;
 use crate::host::zone::{host_zone, host_zone_rule};
 use crate::types::error::CallError;
 use crate::types::request::unsigned_ms;
@@ -18,7 +19,7 @@ const LATE: Duration = Duration::from_mins(5);
 /// The most warnings that this process remembers. It forgets all of them when there are more.
 const WARNED_MAX: usize = 1_024;
 
-static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+static WARNED: PerProcess<Mutex<BTreeSet<String>>> = PerProcess::new(Mutex::default);
 
 /// What [`crate::Lock::schedule`], [`crate::Lock::zone`] and [`crate::Lock::at`] have set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -54,7 +54,7 @@ impl Damage {
 
     /// Cuts all links of a machine.
     pub(crate) fn isolate(&mut self, world: &World, number: usize) {
-        self.cut(world, world.numbers().flat_map(|other| [(other, number), (number, other)]));
+        self.cut(world, world.numbers().chain(world.programs()).flat_map(|other| [(other, number), (number, other)]));
     }
 
     pub(crate) fn cut(&mut self, world: &World, links: impl IntoIterator<Item = (usize, usize)>) {

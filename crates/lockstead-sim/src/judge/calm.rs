@@ -26,7 +26,7 @@ pub(super) struct Calm {
 }
 
 /// The most true time in which the slowest clock counts this much.
-fn at_most_ms(length_ms: u64) -> u64 {
+pub(super) fn at_most_ms(length_ms: u64) -> u64 {
     length_ms + length_ms / 100 + 1
 }
 
@@ -39,6 +39,7 @@ impl Judge {
 
     pub(crate) fn end_calm(&mut self) {
         self.calm = None;
+        self.programs.has_detour = false;
     }
 
     pub(super) fn is_calm_since(&self, time_ms: u64) -> bool {
@@ -88,6 +89,7 @@ impl Judge {
             self.check_pause_ends();
             self.check_tries();
             self.check_prompt_give_backs();
+            self.check_orphans();
         }
     }
 

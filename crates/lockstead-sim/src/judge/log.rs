@@ -199,6 +199,7 @@ impl Judge {
             let text = format!("entry {index} grants {} after {}", short(hold.fence), short(last));
             return fail(Rule::RisingFences, Some(&hold.lock), text);
         }
+        self.programs.note_grant(hold, self.term());
         self.log.shares.insert(hold.fence, hold.terms().share);
         self.note_holders(index, hold);
         let log = &self.log;
@@ -226,11 +227,12 @@ impl Judge {
         self.note_totals(index, &hold);
         self.note_holders(index, &hold);
         self.check_end(&hold);
+        self.programs.note_end(&hold, reason);
         let result = match reason {
             DropReason::Released => {
                 self.swaps.note_released(fence);
                 let asked = self.asked.to_release(&hold);
-                self.check_reason(&hold, asked.is_ok());
+                self.check_reason(&hold, asked.is_ok() || self.programs.may_release(&hold));
                 asked.unwrap_or(None)
             }
             DropReason::GivenBack => {

@@ -16,6 +16,7 @@
 //! | `cancels.rs` | the holds of each request id with the cancels that were answered |
 //! | `swaps.rs` | what Redis clients were told, with the swaps that were committed |
 //! | `lineage.rs` | a restored or recovered cluster with the lost one, and each grant with the cluster's beginning |
+//! | `programs/` | what the real client tells its callers, and what it leaves behind, with the log |
 //! | `calm.rs` | the time that due work takes while there is no fault |
 
 mod calm;
@@ -27,6 +28,7 @@ mod jobs;
 mod lineage;
 mod log;
 mod notes;
+mod programs;
 mod quorums;
 mod reads;
 mod replicas;
@@ -51,13 +53,15 @@ use self::history::History;
 use self::jobs::Jobs;
 use self::lineage::Inheritance;
 use self::notes::Notes;
+use self::programs::Programs;
+pub(crate) use self::programs::{Acquiring, Claimant, Ending, Intent, UseNumber};
 use self::quorums::Quorums;
 use self::reads::WatchEvent;
 pub(crate) use self::reads::Watching;
 use self::replicas::Progress;
 pub(crate) use self::replies::Visit;
 use self::requests::{Abandoned, Asked};
-pub(crate) use self::requests::{Request, Serial, label_of, serial_of};
+pub(crate) use self::requests::{LABEL, Request, Serial, label_of, serial_of};
 use self::swaps::Swaps;
 use self::tries::Tries;
 pub(crate) use self::tries::{TryEnd, TryNumber};
@@ -75,6 +79,7 @@ pub(crate) struct Judge {
     quorums: Quorums,
     jobs: Jobs,
     notes: Notes,
+    programs: Programs,
     swaps: Swaps,
     deadlines: Deadlines,
     wall_clocks: WallClocks,
@@ -139,6 +144,7 @@ impl Judge {
             quorums: Quorums::default(),
             jobs: Jobs::default(),
             notes: Notes::default(),
+            programs: Programs::default(),
             swaps: Swaps::default(),
             deadlines: Deadlines::default(),
             wall_clocks: WallClocks::default(),

@@ -110,7 +110,7 @@ impl Judge {
         }
     }
 
-    fn is_gone(&self, fence: Fence) -> bool {
+    pub(super) fn is_gone(&self, fence: Fence) -> bool {
         self.log.holds.get(&fence).is_none_or(|hold| hold.cooldown.is_some())
     }
 

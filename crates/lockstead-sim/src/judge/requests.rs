@@ -16,7 +16,7 @@ use crate::trace::{count, fail, now};
 const GIVE_BACK_WAVES: u64 = 3;
 /// If a cluster is this prompt, the next poll comes while its place is kept.
 const POLL_GAP_MS_MAX: u64 = 600;
-const LABEL: &str = "request";
+pub(crate) const LABEL: &str = "request";
 
 /// The number of a request. It stands in a label of its hold, and of its waiter.
 pub(crate) type Serial = usize;
@@ -46,8 +46,10 @@ pub(crate) struct Facts {
     tries: u64,
     /// The tries that were polls, and that the client has seen refused.
     polls: u64,
-    ttls: Vec<Ttl>,
-    has_reported_done: bool,
+    pub(super) ttls: Vec<Ttl>,
+    /// A guard keeps its lock for what is left of this time, and only its client knows how much that is.
+    pub(super) keep_ms: u64,
+    pub(super) has_reported_done: bool,
     /// Every try was answered so that it surely had no effect.
     is_refused: bool,
     grants: Vec<Granted>,
@@ -178,7 +180,8 @@ impl Judge {
         let Request { locks, pool, share, key, delay_ms, facts, .. } = &self.requests[serial];
         let has_locks = terms.locks().eq(locks) || !terms.has_several() && pool.contains(&hold.lock);
         let has_terms = (terms.share, &hold.key, hold.delay_ms) == (*share, key, *delay_ms) && !terms.is_pool;
-        if !(has_locks && has_terms && facts.ttls.contains(&hold.ttl)) || hold.done && !facts.has_reported_done {
+        let has_ttl = facts.ttls.contains(&hold.ttl) || hold.ttl.as_ms() <= facts.keep_ms;
+        if !(has_locks && has_terms && has_ttl) || hold.done && !facts.has_reported_done {
             fail(Rule::Terms, Some(&hold.lock), format!("request {serial} gets other terms: {hold:?}"));
         }
     }

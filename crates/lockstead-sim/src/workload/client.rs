@@ -197,7 +197,7 @@ impl Client {
     }
 
     /// Sends a request to any node, and returns the outcome if there is one.
-    pub(super) async fn ask(&self, serial: Option<Serial>, by: &Caller, op: Op) -> Option<Outcome> {
+    pub(crate) async fn ask(&self, serial: Option<Serial>, by: &Caller, op: Op) -> Option<Outcome> {
         self.send(self.any_call(0), serial, by, op).await.ok().map(|reply| reply.outcome)
     }
 }

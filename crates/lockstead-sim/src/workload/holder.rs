@@ -35,7 +35,7 @@ pub(crate) fn at_least_ms(length_ms: u64) -> u64 {
     (length_ms * 1_000_000 / (1_000_000 + DRIFT_PPM_MAX)).saturating_sub(1)
 }
 
-pub(super) fn break_of(lock: LockKey, fence: Fence) -> Break {
+pub(crate) fn break_of(lock: LockKey, fence: Fence) -> Break {
     Break { lock, fence, reason: BreakReason::parse("a test").expect("a short reason"), holder_is_dead: false }
 }
 

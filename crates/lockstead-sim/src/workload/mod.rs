@@ -18,9 +18,8 @@ use lockstead_core::{Caller, LockKey, LockName, Metadata, Op, RequestId, Ttl};
 use tokio::task::JoinSet;
 
 pub(crate) use self::client::{Call, Client};
-pub(crate) use self::holder::at_least_ms;
-use self::wish::DELAY_MS_MAX;
-pub(crate) use self::wish::{TTL_MS_MAX, plain_acquire};
+pub(crate) use self::holder::{at_least_ms, break_of};
+pub(crate) use self::wish::{DELAY_MS_MAX, TTL_MS_MAX, owner_of, plain_acquire};
 #[cfg(test)]
 pub(crate) use self::{client::Undecided, wish::Wish};
 use crate::judge::Serial;
@@ -30,7 +29,7 @@ use crate::world::{World, sleep_ms};
 /// The longest time for which a lock stays taken after its last grant or renewal.
 pub(crate) const HOLD_MS_MAX: u64 = TTL_MS_MAX + DELAY_MS_MAX;
 
-const LOCK_PREFIX: &str = "lock/";
+pub(crate) const LOCK_PREFIX: &str = "lock/";
 const OWNER_PREFIX: &str = "owner-";
 const REQUEST_ID_PREFIX: &str = "request-";
 /// Texts that occur in holds and nowhere else. The names of jobs are not among them, since job records are residue.

@@ -12,7 +12,7 @@ use crate::trace::now;
 use crate::world::EPOCH_MS;
 
 pub(crate) const TTL_MS_MAX: u64 = 4_000;
-pub(super) const DELAY_MS_MAX: u64 = 800;
+pub(crate) const DELAY_MS_MAX: u64 = 800;
 const WAIT_MS_MAX: u64 = 12_000;
 const PERIOD_MS: u64 = 700;
 pub(super) const JOBS: [&str; 2] = ["job/a", "job/b"];
@@ -48,7 +48,7 @@ pub(crate) fn plain_acquire(lock: LockKey, ttl_ms: u64) -> Acquire {
     }
 }
 
-pub(super) fn owner_of(serial: Serial) -> OwnerName {
+pub(crate) fn owner_of(serial: Serial) -> OwnerName {
     OwnerName::parse(&format!("{OWNER_PREFIX}{serial}")).expect("a short name")
 }
 

@@ -55,7 +55,7 @@ pub(crate) enum Start {
     Recover(NewLineage),
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Freeze {
     /// As SIGSTOP: all clocks go on, and the timers that were missed fire at once afterwards.
     Stopped,
@@ -63,6 +63,7 @@ pub(crate) enum Freeze {
     Suspended,
 }
 
+#[derive(Default)]
 pub(crate) struct Clocks {
     /// The nanoseconds of these clocks in one true millisecond.
     pub(crate) rate: AtomicU64,
@@ -98,8 +99,7 @@ impl Node {
 
 impl Machine {
     pub(crate) fn new(plan: &Plan, dice: &Dice) -> Self {
-        let (boottime_ns, monotonic_ns, wall_error_ms) = Default::default();
-        let clocks = Arc::new(Clocks { rate: plan.clock_rate(dice).into(), boottime_ns, monotonic_ns, wall_error_ms });
+        let clocks = Arc::new(Clocks::new(plan.clock_rate(dice)));
         let (extra_ms, hangs) = Default::default();
         let pace = Arc::new(Pace { dice: dice.fork(), usual_ms: plan.sync_ms, extra_ms, hangs });
         let disk = MemoryDisk::new(pace.clone());
@@ -118,11 +118,7 @@ impl Machine {
 
     /// Lets one millisecond of true time pass.
     pub(crate) fn step(&mut self) {
-        let Clocks { rate, boottime_ns, monotonic_ns, .. } = &*self.clocks;
-        boottime_ns.fetch_add(rate.load(Relaxed), Relaxed);
-        if self.freeze != Some(Freeze::Suspended) {
-            monotonic_ns.fetch_add(rate.load(Relaxed), Relaxed);
-        }
+        self.clocks.step(self.freeze);
         if let (Some(process), None) = (&mut self.process, self.freeze) {
             process.run_until(self.clocks.monotonic_ms());
         }
@@ -134,6 +130,18 @@ impl Machine {
 }
 
 impl Clocks {
+    pub(super) fn new(rate: u64) -> Self {
+        Self { rate: rate.into(), ..Self::default() }
+    }
+
+    /// Lets one millisecond of true time pass.
+    pub(super) fn step(&self, freeze: Option<Freeze>) {
+        self.boottime_ns.fetch_add(self.rate.load(Relaxed), Relaxed);
+        if freeze != Some(Freeze::Suspended) {
+            self.monotonic_ns.fetch_add(self.rate.load(Relaxed), Relaxed);
+        }
+    }
+
     pub(super) fn monotonic_ms(&self) -> u64 {
         self.monotonic_ns.load(Relaxed) / 1_000_000
     }

@@ -7,6 +7,7 @@
 mod machine;
 mod net;
 mod process;
+mod program;
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::Future;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use lockstead_core::NodeId;
 use lockstead_raft::Replica;
 use lockstead_raft::sim::{self, Parts, Stalls};
@@ -21,16 +23,20 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 pub(crate) use self::machine::{EPOCH_MS, Freeze, Machine, Node, Start};
-pub(crate) use self::net::Link;
 use self::net::Net;
+pub(crate) use self::net::{API_PORT, Link, Route};
 use self::process::{Command, Process};
 pub(crate) use self::process::{UNSEEDED, runtime};
+use self::program::{Program, ProgramMachine};
 use crate::dice::Dice;
 use crate::judge::SharedJudge;
 use crate::plan::{Plan, STALL_MS_MAX};
 use crate::report::{Rule, Topic};
 use crate::tally::Rare;
 use crate::trace::{self, count, fail, note};
+
+/// The number of the first program's machine. Those of nodes have one digit.
+const FIRST_PROGRAM: usize = 11;
 
 pub(crate) struct World {
     pub(crate) plan: Plan,
@@ -41,8 +47,10 @@ pub(crate) struct World {
     pub(crate) is_judged: Cell<bool>,
     bug: &'static str,
     machines: Vec<RefCell<Machine>>,
+    programs: Vec<RefCell<ProgramMachine>>,
     /// The processes that have ended in this step. A runtime can't be dropped from within a task.
     ended: RefCell<Vec<Process>>,
+    ended_programs: RefCell<Vec<Program>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -80,12 +88,25 @@ impl World {
     pub(crate) fn new(plan: Plan, dice: Dice, bug: &'static str) -> Self {
         let machines = (0..plan.machines()).map(|_| RefCell::new(Machine::new(&plan, &dice))).collect();
         let (net, judge) = (Net::new(dice.fork(), plan.latency_ms), SharedJudge::new(&plan));
-        Self { plan, dice, net, judge, is_judged: Cell::new(true), bug, machines, ended: RefCell::default() }
+        let programs = (0..plan.programs).map(|_| RefCell::new(ProgramMachine::new(plan.clock_rate(&dice)))).collect();
+        Self {
+            plan,
+            dice,
+            net,
+            judge,
+            is_judged: Cell::new(true),
+            bug,
+            machines,
+            programs,
+            ended: RefCell::default(),
+            ended_programs: RefCell::default(),
+        }
     }
 
     /// Lets one millisecond pass for the network and the machines.
     pub(crate) fn step(&self) {
         self.ended.take();
+        self.ended_programs.take();
         trace::advance();
         self.net.deliver();
         for number in self.numbers() {
@@ -106,6 +127,11 @@ impl World {
                 self.stop(number, Death::Kill);
             }
         }
+        for number in self.programs() {
+            trace::enter(number);
+            self.program(number).step(number, &self.judge);
+            trace::enter(0);
+        }
         self.judge.lock().step(|id| self.machine(machine_of(*id)).process.is_some());
     }
 
@@ -116,6 +142,25 @@ impl World {
     /// The borrow must not be kept over an await.
     pub(crate) fn machine(&self, number: usize) -> RefMut<'_, Machine> {
         self.machines[number - 1].borrow_mut()
+    }
+
+    /// The machines of programs.
+    pub(crate) fn programs(&self) -> std::ops::Range<usize> {
+        FIRST_PROGRAM..FIRST_PROGRAM + self.programs.len()
+    }
+
+    /// The borrow must not be kept over an await.
+    pub(crate) fn program(&self, number: usize) -> RefMut<'_, ProgramMachine> {
+        self.programs[number - FIRST_PROGRAM].borrow_mut()
+    }
+
+    /// Starts a program, and kills the one that has run on its machine.
+    pub(crate) fn start_program(&self, number: usize, route: Route, main: BoxFuture<'static, ()>) {
+        let mut machine = self.program(number);
+        self.ended_programs.borrow_mut().extend(machine.process.take());
+        self.net.close_all(number);
+        self.judge.lock().forget_program(number);
+        machine.start(self.net.card(number, route), &self.dice, main);
     }
 
     pub(crate) fn replica(&self, number: usize) -> Option<Arc<Replica>> {
@@ -153,8 +198,9 @@ impl World {
             stalls: self.stalls(&machine),
         };
         let (config, judge) = (self.plan.config(node), self.judge.clone());
+        let api = (self.plan.programs > 0).then(|| self.net.listen(number, API_PORT));
         let command =
-            Command { parts, bug: self.bug, config, start: node.start, backup: machine.backup.clone(), judge };
+            Command { parts, api, bug: self.bug, config, start: node.start, backup: machine.backup.clone(), judge };
         self.judge.lock().forget_process(node.id);
         machine.process = Some(Process::start(command, &self.dice, machine.clocks.monotonic_ms()));
     }

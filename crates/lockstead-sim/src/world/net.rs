@@ -3,24 +3,21 @@
 //! As in TCP, bytes arrive whole and in order, or the connection ends. A packet that meets a cut link is sent again,
 //! after a pause that doubles each time. So old requests can arrive long after a partition has healed.
 
+mod socket;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::future::poll_fn;
-use std::io;
-use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker};
+use std::task::Waker;
 
-use futures::future::BoxFuture;
-use lockstead_raft::sim::{Listener, Network, Socket};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::socket::Card;
 use crate::dice::Dice;
 use crate::trace::now;
 
-/// The most bytes that a sender may have under way or unread. A write waits beyond that.
-const WINDOW_BYTES: usize = 256 << 10;
-const PACKET_BYTES_MAX: usize = 4 << 10;
+/// The HTTP server's port. Every odd port leads there, so that a program still finds a node that has moved.
+pub(crate) const API_PORT: u16 = 7_401;
+const STRAGGLER_MS_MAX: u64 = 5_000;
 /// The largest packet that passes a narrow link.
 const NARROW_BYTES: usize = 1_400;
 const RESEND_FIRST_MS: u64 = 200;
@@ -47,14 +44,28 @@ pub(crate) struct Link {
     pub(crate) narrows: u64,
     /// The time that each KiB takes. All connections share the link.
     pub(crate) kib_ms: u64,
+    /// The chance that a packet takes up to seconds longer. Other connections pass it.
+    pub(crate) straggler_percent: u64,
     busy_until: u64,
+}
+
+/// What becomes of a connection that a program has closed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Route {
+    /// The client's kernel sends no lost packet again, not even the close.
+    Direct,
+    /// All that was written still arrives, and then the close.
+    Proxy,
+    /// All that was written still arrives, but the close doesn't.
+    ProxyThatKeepsOpen,
 }
 
 struct State {
     dice: Dice,
     latency_ms: u64,
     links: BTreeMap<(usize, usize), Link>,
-    ports: BTreeMap<usize, Port>,
+    /// By machine and number.
+    ports: BTreeMap<(usize, u16), Port>,
     /// The two ends of a connection have the numbers 2n and 2n + 1.
     ends: Vec<End>,
     /// The ends that have packets under way.
@@ -63,7 +74,6 @@ struct State {
 
 #[derive(Default)]
 struct Port {
-    number: u16,
     backlog: VecDeque<usize>,
     waker: Option<Waker>,
 }
@@ -72,6 +82,10 @@ struct Port {
 #[expect(clippy::struct_excessive_bools, reason = "four events that come in any order")]
 struct End {
     machine: usize,
+    /// Only a program's end has one.
+    route: Option<Route>,
+    /// Cancelled when the close or a reset of the other end arrives.
+    left: CancellationToken,
     /// The packets under way from here, each with the earliest time of its arrival.
     sent: VecDeque<(u64, Packet)>,
     resend_ms: u64,
@@ -96,28 +110,21 @@ enum Packet {
     Reset,
 }
 
-/// A machine's access to the network: it dials, and it is the machine's peer port.
-#[derive(Clone)]
-pub(crate) struct Card {
-    net: Net,
-    machine: usize,
-}
-
-struct Stream {
-    net: Net,
-    end: usize,
-}
-
 impl Net {
     pub(crate) fn new(dice: Dice, latency_ms: u64) -> Self {
         let (links, ports, ends, sending) = Default::default();
         Self(Arc::new(Mutex::new(State { dice, latency_ms, links, ports, ends, sending })))
     }
 
-    /// Opens a machine's peer port for a new process.
+    /// Opens a machine's port for a new process.
     pub(crate) fn listen(&self, machine: usize, number: u16) -> Card {
-        self.state().ports.insert(machine, Port { number, ..Port::default() });
-        Card { net: self.clone(), machine }
+        self.state().ports.insert((machine, number), Port::default());
+        Card { net: self.clone(), machine, port: number, route: None }
+    }
+
+    /// The card of a program, which only dials.
+    pub(crate) fn card(&self, machine: usize, route: Route) -> Card {
+        Card { net: self.clone(), machine, port: 0, route: Some(route) }
     }
 
     pub(crate) fn change_link(&self, from: usize, to: usize, change: impl FnOnce(&mut Link)) {
@@ -127,14 +134,14 @@ impl Net {
     /// Closes all sockets of a machine. Its peers are told, as the kernel does for a process that has ended.
     pub(crate) fn close_all(&self, machine: usize) {
         let state = &mut *self.state();
-        state.ports.remove(&machine);
+        state.ports.retain(|(owner, _), _| *owner != machine);
         state.open_ends(machine).into_iter().for_each(|end| state.close(end));
     }
 
     /// Forgets all sockets of a machine, as a power cut does. Its peers learn of it only when they send something.
     pub(crate) fn forget_all(&self, machine: usize) {
         let state = &mut *self.state();
-        state.ports.remove(&machine);
+        state.ports.retain(|(owner, _), _| *owner != machine);
         for end in state.open_ends(machine) {
             state.ends[end].is_closed = true;
             state.ends[end].sent.clear();
@@ -187,9 +194,19 @@ impl State {
             link.busy_until = link.busy_until.max(leaves) + bytes.len() as u64 * link.kib_ms / 1_024;
             leaves = link.busy_until;
         }
-        let due = leaves + delay_ms + self.dice.within(0..=delay_ms.div_ceil(4));
-        self.ends[end].sent.push_back((due, packet));
+        let extra_ms = match (&packet, self.ends[end].route) {
+            (Packet::Finish, Some(Route::ProxyThatKeepsOpen)) => return,
+            // hyper's pool closes connections in the order of a hash map, so that must not throw the dice.
+            (Packet::Finish, Some(_)) => 0,
+            _ if self.is_straggler(end) => self.dice.magnitude(20..=STRAGGLER_MS_MAX),
+            _ => self.dice.within(0..=delay_ms.div_ceil(4)),
+        };
+        self.ends[end].sent.push_back((leaves + delay_ms + extra_ms, packet));
         self.sending.insert(end);
+    }
+
+    fn is_straggler(&self, end: usize) -> bool {
+        self.link(end).is_some_and(|link| link.straggler_percent > 0 && self.dice.percent(link.straggler_percent))
     }
 
     fn next_due(&mut self, end: usize, now: u64) -> Option<Packet> {
@@ -209,6 +226,10 @@ impl State {
                 || (link.narrows > 0 && is_large)
         });
         let end = &mut self.ends[end];
+        if is_cut && end.is_closed && end.route == Some(Route::Direct) {
+            end.sent.clear();
+            return None;
+        }
         if is_cut {
             end.resend_ms = (end.resend_ms * 2).clamp(RESEND_FIRST_MS, RESEND_LONGEST_MS);
             end.sent.front_mut()?.0 = now + end.resend_ms;
@@ -221,7 +242,7 @@ impl State {
     fn receive(&mut self, number: usize, packet: Packet) {
         let end = &mut self.ends[number];
         match packet {
-            Packet::Connect(to) => match self.ports.get_mut(&end.machine).filter(|port| port.number == to) {
+            Packet::Connect(to) => match self.ports.get_mut(&(end.machine, if to % 2 == 1 { API_PORT } else { to })) {
                 Some(port) => {
                     end.is_closed = false;
                     port.backlog.push_back(number);
@@ -233,9 +254,13 @@ impl State {
             Packet::Data(_) | Packet::Accept if end.is_closed => return self.send(number, Packet::Reset),
             Packet::Accept => end.is_open = true,
             Packet::Data(bytes) => end.received.extend(bytes),
-            Packet::Finish => end.has_ended = true,
+            Packet::Finish => {
+                end.has_ended = true;
+                end.left.cancel();
+            }
             Packet::Reset => {
                 end.is_reset = true;
+                end.left.cancel();
                 wake(&mut end.writer);
             }
         }
@@ -254,105 +279,5 @@ impl State {
 fn wake(waker: &mut Option<Waker>) {
     if let Some(waker) = waker.take() {
         waker.wake();
-    }
-}
-
-impl Network for Card {
-    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Socket>>> {
-        Box::pin(async move {
-            let (machine, port) = super::parse_address(address).ok_or(io::ErrorKind::NotFound)?;
-            let end = {
-                let mut state = self.net.state();
-                if state.links.get(&(self.machine, machine)).is_some_and(|link| link.failed_dials > 0) {
-                    return Err(io::Error::other("no new connections"));
-                }
-                let end = state.ends.len();
-                state.ends.push(End { machine: self.machine, ..End::default() });
-                state.ends.push(End { machine, is_closed: true, ..End::default() });
-                state.send(end, Packet::Connect(port));
-                end
-            };
-            let stream = Stream { net: self.net.clone(), end };
-            let connected = poll_fn(|context| match &mut self.net.state().ends[end] {
-                End { is_open: true, .. } => Poll::Ready(Ok(())),
-                End { is_reset: true, .. } => Poll::Ready(Err(io::ErrorKind::ConnectionRefused)),
-                end => wait(&mut end.reader, context),
-            });
-            connected.await?;
-            Ok(Box::new(stream) as Box<dyn Socket>)
-        })
-    }
-}
-
-impl Listener for Card {
-    fn address(&self) -> io::Result<SocketAddr> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    fn next(&mut self) -> BoxFuture<'_, io::Result<Box<dyn Socket>>> {
-        Box::pin(poll_fn(|context| {
-            let mut state = self.net.state();
-            let Some(port) = state.ports.get_mut(&self.machine) else { return Poll::Pending };
-            match port.backlog.pop_front() {
-                Some(end) => Poll::Ready(Ok(Box::new(Stream { net: self.net.clone(), end }) as Box<dyn Socket>)),
-                None => wait(&mut port.waker, context),
-            }
-        }))
-    }
-}
-
-fn wait<T>(waker: &mut Option<Waker>, context: &Context<'_>) -> Poll<T> {
-    *waker = Some(context.waker().clone());
-    Poll::Pending
-}
-
-impl AsyncRead for Stream {
-    fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let mut state = self.net.state();
-        let end = &mut state.ends[self.end];
-        let bytes = end.received.len().min(into.remaining());
-        match end {
-            _ if bytes > 0 => into.put_slice(&end.received.make_contiguous()[..bytes]),
-            End { has_ended: true, .. } => {}
-            End { is_reset: true, .. } => return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into())),
-            _ => return wait(&mut end.reader, context),
-        }
-        end.received.drain(..bytes);
-        let other = &mut state.ends[self.end ^ 1];
-        other.unread_bytes -= bytes;
-        wake(&mut other.writer);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let mut state = self.net.state();
-        let end = &mut state.ends[self.end];
-        if end.is_reset || end.is_closed {
-            return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
-        }
-        if end.unread_bytes == WINDOW_BYTES {
-            return wait(&mut end.writer, context);
-        }
-        let taken = bytes.len().min(WINDOW_BYTES - end.unread_bytes).min(PACKET_BYTES_MAX);
-        end.unread_bytes += taken;
-        state.send(self.end, Packet::Data(bytes[..taken].to_vec()));
-        Poll::Ready(Ok(taken))
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.net.state().send(self.end, Packet::Finish);
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl Drop for Stream {
-    fn drop(&mut self) {
-        self.net.state().close(self.end);
     }
 }

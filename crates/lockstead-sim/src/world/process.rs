@@ -7,10 +7,12 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use lockstead_raft::sim::{self, Members, Parts};
 use lockstead_raft::{Backup, JoinError, Replica, ReplicaConfig};
+use lockstead_server::SimulatedServer;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 
 use super::machine::Start;
+use super::net::Card;
 use super::sleep_ms;
 use crate::dice::Dice;
 use crate::judge::SharedJudge;
@@ -36,6 +38,8 @@ struct State {
 /// What a process is started with.
 pub(super) struct Command {
     pub(super) parts: Parts,
+    /// The port of its HTTP server, if the run has programs.
+    pub(super) api: Option<Card>,
     pub(super) bug: &'static str,
     pub(super) config: ReplicaConfig,
     pub(super) start: Start,
@@ -98,13 +102,17 @@ impl Process {
 
     /// Runs the tasks until none has anything to do before this moment of the machine's monotonic clock.
     pub(super) fn run_until(&mut self, clock_ms: u64) {
-        let passed_ms = clock_ms - std::mem::replace(&mut self.clock_ms, clock_ms);
-        match passed_ms {
-            0 => {}
-            1 | 2 => self.runtime.block_on(sleep_ms(passed_ms)),
-            // The process was stopped. No task may see a moment in between.
-            _ => self.runtime.block_on(tokio::time::advance(Duration::from_millis(passed_ms))),
-        }
+        run_for(&self.runtime, clock_ms - std::mem::replace(&mut self.clock_ms, clock_ms));
+    }
+}
+
+/// Moves a runtime's clock, and runs its tasks until none has anything to do.
+pub(super) fn run_for(runtime: &Runtime, passed_ms: u64) {
+    match passed_ms {
+        0 => {}
+        1 | 2 => runtime.block_on(sleep_ms(passed_ms)),
+        // The process was stopped. No task may see a moment in between.
+        _ => runtime.block_on(tokio::time::advance(Duration::from_millis(passed_ms))),
     }
 }
 
@@ -120,6 +128,9 @@ async fn serve(command: Command, shown: &OnceLock<Arc<Replica>>) -> String {
         Ok(replica) => shown.get_or_init(|| replica),
         Err(why) => return why.to_string(),
     };
+    if let Some(api) = command.api {
+        tokio::spawn(serve_http(replica.clone(), api));
+    }
     let refused = async {
         match enter(replica, command.start, &command.backup, &command.judge).await {
             Ok(()) => pending().await,
@@ -129,6 +140,14 @@ async fn serve(command: Command, shown: &OnceLock<Arc<Replica>>) -> String {
     tokio::select! {
         why = replica.stopped() => why.to_string(),
         why = refused => why,
+    }
+}
+
+async fn serve_http(replica: Arc<Replica>, api: Card) {
+    let server = SimulatedServer::new(replica);
+    loop {
+        let (socket, left) = api.accept().await;
+        server.accept(socket, left);
     }
 }
 

@@ -1,0 +1,21 @@
+//! The process: its labels, and the state that all its clients share.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use std::{env, process};
+
+use crate::host::platform::host_name;
+
+/// The type of each `static` with state. The simulator runs several processes in one, and gives each its own value.
+pub(crate) type PerProcess<T> = LazyLock<T>;
+
+/// What others see of a holder that says nothing else of itself.
+pub(crate) fn this_program() -> BTreeMap<String, String> {
+    let program = env::current_exe().unwrap_or_default();
+    let known = [
+        ("host", host_name()),
+        ("pid", process::id().to_string()),
+        ("program", program.file_name().unwrap_or_default().to_string_lossy().into_owned()),
+    ];
+    known.map(|(key, value)| (key.to_owned(), value)).into()
+}

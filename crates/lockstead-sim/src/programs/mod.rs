@@ -1,0 +1,99 @@
+//! Programs that use the real Rust client. They reach the nodes' HTTP servers over the simulated network.
+//!
+//! The judge doesn't see their requests, so they contend only with each other, on locks of their own.
+
+mod caller;
+mod faults;
+mod habits;
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use futures::future::join_all;
+use lockstead_core::{Break, Hold, Op};
+
+pub(crate) use self::caller::Caller;
+use crate::faults::Damage;
+use crate::report::Topic;
+use crate::script::{GRANT_MS, until, within};
+use crate::tally::Rare;
+use crate::trace::{count, note, now};
+use crate::workload::{Client, TTL_MS_MAX, break_of};
+use crate::world::{Route, World, sleep_ms};
+
+/// The length of each half of the calm after the storm.
+const CALM_MS: u64 = 5_000;
+
+/// The programs of a run. Most runs have none.
+pub(crate) struct Programs {
+    world: Rc<World>,
+    is_over: Arc<AtomicBool>,
+}
+
+impl Programs {
+    pub(crate) fn start(world: &Rc<World>) -> Self {
+        let programs = Self { world: world.clone(), is_over: Arc::default() };
+        world.programs().for_each(|number| programs.start_on(number));
+        programs
+    }
+
+    fn start_on(&self, number: usize) {
+        let route = self.world.dice.pick(&[Route::Direct, Route::Proxy, Route::ProxyThatKeepsOpen]);
+        let timeout_ms = self.world.dice.pick(&[500, 2_000, 10_000, 10_000]);
+        note(Topic::Cluster, format!("a program starts on m{number}: {route:?}"));
+        let caller = Caller::connect(&self.world, number, timeout_ms, self.is_over.clone());
+        self.world.start_program(number, route, Box::pin(async { caller.await.start_habits() }));
+    }
+
+    /// Has the judge check that the clients have got over the storm, and then that they get around one silent node.
+    pub(crate) async fn calm(&self) {
+        let world = &self.world;
+        world.judge.lock().begin_calm();
+        sleep_ms(CALM_MS).await;
+        // After changes of the membership, most endpoints may have no node.
+        if world.plan.nodes > 1 && !world.plan.changes_members {
+            world.judge.lock().begin_detour();
+            count(Rare::Detour);
+            let mut damage = Damage::default();
+            for number in world.programs() {
+                let what = faults::silence(world, &mut damage, number, &[faults::one_node(world)]);
+                note(Topic::Cluster, format!("fault: {what}"));
+            }
+            sleep_ms(CALM_MS).await;
+            damage.undo(world);
+        }
+        world.judge.lock().end_calm();
+    }
+
+    /// Checks that each program finds the nodes that work, beside a lasting fault.
+    pub(crate) async fn check_progress(&self) {
+        let since = now();
+        for number in self.world.programs() {
+            let is_served = || self.world.judge.lock().was_served_since(number, since);
+            within(2 * GRANT_MS, &format!("m{number} acquires a lock and renews it"), until(is_served)).await;
+        }
+    }
+
+    /// Lets the callers begin nothing new, and waits until they are done.
+    pub(crate) async fn finish(&self) {
+        self.is_over.store(true, Relaxed);
+        until(|| self.world.judge.lock().are_programs_idle()).await;
+    }
+
+    /// Frees the locks with long TTLs that the programs were allowed to leave, until the future is dropped.
+    pub(crate) async fn keep_freeing(&self) -> std::convert::Infallible {
+        loop {
+            let free = |hold: &Hold| Break { holder_is_dead: true, ..break_of(hold.lock.clone(), hold.fence) };
+            let is_long = |hold: &&Hold| hold.ttl.as_ms() > TTL_MS_MAX;
+            let breaks: Vec<_> = self.world.judge.lock().holds_of_programs().filter(is_long).map(free).collect();
+            join_all(breaks.into_iter().map(|breaking| self.send_break(breaking))).await;
+            sleep_ms(100).await;
+        }
+    }
+
+    async fn send_break(&self, breaking: Break) {
+        let operator = Client::new(self.world.clone(), Rc::default());
+        operator.ask(None, &lockstead_core::Caller::Trusted, Op::Break(breaking)).await;
+    }
+}
