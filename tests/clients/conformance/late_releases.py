@@ -9,8 +9,13 @@ from tests.clients.conformance.answers import ACQUIRE, RELEASE
 from tests.clients.conformance.jobs import YEARLY
 from tests.clients.conformance.owners import MINE, hold_back_grants, needs_two_calls_at_once, note_the_next_grant
 from tests.clients.conformance.registry import LeftOut, case, needs_a_lasting_client
+from tests.clients.conformance.setting import Setting
 from tests.support.cluster import Waiter
 from tests.support.expect import FENCE, above, eventually, expect, other_than
+from tests.support.messages import Request, Response
+
+# A link can't wait for the other call without a limit, because the client may hold that call back.
+HELD_BACK_SECONDS = 0.8
 
 
 def delay_a_release(link, client, op, **request):
@@ -179,3 +184,67 @@ def a_late_release_counts_for_an_acquire_although_another_has_repeated_it(t):
     expect(taken, token=other_than(token))
     may_answer.set()
     expect(client("join"), token=taken["token"])
+
+
+def cross_a_grant(t: Setting, take: str, *, release_begins_first: bool) -> None:
+    """The node decides an owner's acquire before a release, and the client gets the responses in the other order.
+
+    A client may also prevent that, by holding one request back until the other is answered.
+    """
+    link = t.link()
+    lock = t.lock()
+    client = t.client(link.url, timeout=60)
+    grants = note_the_next_grant(link)
+    expect(client(take, name=lock, **MINE))
+    release = {"op": "unlock"} if take == "lock" else {"op": "release", "token": grants[0]["token"]}
+    is_decided = threading.Event()
+
+    def rule(request: Request) -> Response:
+        if request.path == RELEASE:
+            is_decided.wait(HELD_BACK_SECONDS)
+        response = link.forward(request)
+        if request.path == ACQUIRE:
+            is_decided.set()
+            request.is_given_up(within=HELD_BACK_SECONDS)
+        return response
+
+    link.rule = rule
+    if release_begins_first:
+        expect(client(**release, name=lock, background=True))
+        eventually("the release is sent", lambda: link.asked(RELEASE))
+        taken = client("acquire_as", name=lock, **MINE)
+        expect(client("join"))
+    else:
+        expect(client("acquire_as", name=lock, background=True, **MINE))
+        eventually("the acquire is decided", is_decided.is_set)
+        expect(client(**release, name=lock))
+        taken = client("join")
+    expect(client("renew", name=lock, token=taken["token"]))
+
+
+@case
+@needs_a_lasting_client
+@needs_two_calls_at_once
+def a_grant_that_crosses_an_earlier_release_of_a_bare_token_gives_no_dead_token(t: Setting) -> None:
+    cross_a_grant(t, "acquire_as", release_begins_first=True)
+
+
+@case
+@needs_a_lasting_client
+@needs_two_calls_at_once
+def a_grant_that_crosses_a_later_release_of_a_bare_token_gives_no_dead_token(t: Setting) -> None:
+    cross_a_grant(t, "acquire_as", release_begins_first=False)
+
+
+@case
+@needs_a_lasting_client
+@needs_two_calls_at_once
+def a_grant_that_crosses_an_earlier_release_of_a_guard_gives_no_dead_token(t: Setting) -> None:
+    cross_a_grant(t, "lock", release_begins_first=True)
+
+
+@case
+@needs_a_lasting_client
+@needs_two_calls_at_once
+def a_grant_that_crosses_a_later_release_of_a_guard_gives_no_dead_token(t: Setting) -> None:
+    cross_a_grant(t, "lock", release_begins_first=False)
