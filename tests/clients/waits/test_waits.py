@@ -19,7 +19,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
-from itertools import cycle, pairwise
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +29,7 @@ from tests.clients.conformance.hosts import CROWD, WAITERS_MAX
 from tests.clients.waits.services import Command, command_of, started
 from tests.support.cluster import Cluster
 from tests.support.driver import Driver
-from tests.support.expect import PATIENCE, eventually
+from tests.support.expect import PATIENCE, eventually, readable
 from tests.support.languages import TOOLS
 from tests.support.tools import Missing
 
@@ -38,7 +38,8 @@ LANGUAGES_AT_ONCE = 4
 LOCKS = [f"traffic/{number}" for number in range(6)]
 WORKERS_PER_SERVICE = 6
 LOOKS = 1_000
-LOOKS_PER_WORKER = 5
+# Otherwise a fast machine would see the same few states in all its looks.
+LOOK_PAUSE_SECONDS = 0.002
 # A node that shows no chains makes no false statement either.
 TRUE_CHAINS_MIN = 100
 SEED = int(os.environ.get("LOCKSTEAD_TEST_SEED") or random.randrange(10**9))
@@ -50,23 +51,29 @@ def look(cluster: Cluster) -> list[Json]:
     return list(cluster.ask("/v1/locks/waiting?limit=100")["locks"])
 
 
+def ready_reports(service: Driver) -> Iterator[Json]:
+    while service.unread or readable(service.process.stdout, within=0):
+        yield service.answer()
+
+
 def run_traffic(cluster: Cluster, services: list[Driver]) -> tuple[list[list[Json]], list[Json]]:
     """Returns the chains that were shown, and the workers' reports. Sorted names can't cause a deadlock."""
     dice = random.Random(SEED)
 
     def start_worker(service: Driver) -> None:
-        service.begin("work", names=sorted(dice.sample(LOCKS, dice.randint(1, 3))), work=dice.uniform(0.005, 0.02))
+        service.begin("work", names=sorted(dice.sample(LOCKS, dice.randint(1, 3))), work=dice.uniform(0.01, 0.05))
 
     for service in services * WORKERS_PER_SERVICE:
         start_worker(service)
     chains = []
     reports = []
-    turns = cycle(services)
-    for _ in range(LOOKS // LOOKS_PER_WORKER):
-        service = next(turns)
-        reports.append(service.answer())
-        start_worker(service)
-        chains += [lock["chain"] for _ in range(LOOKS_PER_WORKER) for lock in look(cluster)]
+    for _ in range(LOOKS):
+        for service in services:
+            for report in list(ready_reports(service)):
+                reports.append(report)
+                start_worker(service)
+        chains += [lock["chain"] for lock in look(cluster)]
+        time.sleep(LOOK_PAUSE_SECONDS)
     reports += [service.answer() for service in services * WORKERS_PER_SERVICE]
     return chains, reports
 
