@@ -16,6 +16,23 @@ func (a acquisition) request() request {
 	return r
 }
 
+// acquireBare takes a lock that nothing renews.
+func (c *Client) acquireBare(ctx context.Context, body acquisition, b budget) (grant, error) {
+	if body.Owner == nil {
+		granted, _, err := c.acquire(ctx, body, b)
+		return granted, err
+	}
+	inFlight := &acquireInFlight{client: c, claim: body.claim(), isBare: true}
+	processRegistry.beginAcquire(inFlight)
+	defer processRegistry.endAcquire(inFlight)
+	for {
+		granted, _, err := c.acquire(ctx, body, b)
+		if err != nil || !processRegistry.isFreed(inFlight, granted.Token) {
+			return granted, err
+		}
+	}
+}
+
 // acquire takes a lock, and also returns until when to count on it. It returns no token that a late release could end.
 func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
 	if b.wait > 0 {

@@ -99,7 +99,8 @@ func (l Locker) Lock(ctx context.Context, name string, options Options) (*Lock, 
 }
 
 func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, error) {
-	inFlight := processRegistry.beginAcquire(c, body.claim())
+	inFlight := &acquireInFlight{client: c, claim: body.claim()}
+	processRegistry.beginAcquire(inFlight)
 	defer processRegistry.endAcquire(inFlight)
 	for {
 		granted, deadline, err := c.acquire(ctx, body, b)

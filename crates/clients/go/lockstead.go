@@ -118,14 +118,14 @@ func New(endpoints string, options ...Option) (*Client, error) {
 // Acquire takes a lock and returns its token, a secret. If somebody else has the lock until the wait is over, the error is
 // [ErrHeld]. The lock ends after ttl unless you renew it; 0 means 30 s.
 func (c *Client) Acquire(ctx context.Context, name string, ttl, wait time.Duration) (token string, err error) {
-	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl}, c.budget(wait))
+	granted, err := c.acquireBare(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl}, c.budget(wait))
 	return granted.Token, err
 }
 
 // AcquireAs renews the lock if this owner has it, and takes it if it is free. Otherwise the error is [ErrHeld]. Two programs
 // with the same owner both get the lock.
 func (c *Client) AcquireAs(ctx context.Context, name, owner string, ttl time.Duration) (token string, err error) {
-	granted, _, err := c.acquire(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl, Owner: &owner}, c.budget(0))
+	granted, err := c.acquireBare(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl, Owner: &owner}, c.budget(0))
 	return granted.Token, err
 }
 

@@ -14,6 +14,7 @@ import (
 //  1. A token is not released while a hold of it lasts, an acquire in flight may get a hold of it, or it is kept.
 //  2. An acquire with an owner is not sent while a release of the token that it would get is in flight.
 //  3. A release by the bare token is never put off. The holds of that token are lost before it is sent.
+//  4. An acquire doesn't return a token whose release began while it was in flight. The grant may be older than the release.
 //
 // A hold whose Lock was garbage-collected still counts, since it is still renewed and its context may be in use.
 //
@@ -39,11 +40,12 @@ type tenure struct {
 	putOffEnd time.Duration // its deadline, after which another program with its owner may have the token
 }
 
-// acquireInFlight is a call of Lock. Only those with an owner are listed.
+// acquireInFlight is a call that asks for a lock. Only those with an owner are listed.
 type acquireInFlight struct {
 	client *Client
 	claim  claim
-	freed  []string // tokens that were released as bare tokens meanwhile
+	isBare bool     // It makes no hold, so it puts off no release.
+	freed  []string // tokens that it could get, and whose release has begun meanwhile
 }
 
 // releaseInFlight is a release that has not returned yet.
@@ -84,17 +86,15 @@ func without[V comparable](all []V, value V) []V {
 	return slices.DeleteFunc(all, func(other V) bool { return other == value })
 }
 
-// beginAcquire puts off the releases that could free the token of this acquire, until endAcquire.
-func (r *registry) beginAcquire(c *Client, asked claim) *acquireInFlight {
-	a := &acquireInFlight{client: c, claim: asked}
-	if asked.owner != "" {
+// beginAcquire puts off or notes the releases that could free the token of this acquire, until endAcquire.
+func (r *registry) beginAcquire(a *acquireInFlight) {
+	if a.claim.owner != "" {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		for _, name := range asked.names {
+		for _, name := range a.claim.names {
 			r.acquires.add(name, a)
 		}
 	}
-	return a
 }
 
 // endAcquire sends the releases that were put off only for this acquire. It waits a little for them, since the program may
@@ -159,12 +159,18 @@ func (r *registry) isNested(c *Client, asked claim) bool {
 	})
 }
 
+// isFreed says whether a bare token was released while it was on its way.
+func (r *registry) isFreed(a *acquireInFlight, token string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return a.takeFreed(token)
+}
+
 // add counts a new hold, and starts its renewals. It returns false if the token was released while it was on its way.
 func (r *registry) add(a *acquireInFlight, h *hold, deadline time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if slices.Contains(a.freed, h.token) {
-		a.freed = nil // The next try waits for that release. If the release fails, that try repeats it.
+	if a.takeFreed(h.token) {
 		return false
 	}
 	isShared := func(t *tenure) bool { return t.isWantedBy(h.client, h.claim) }
@@ -192,7 +198,7 @@ func (r *registry) release(h *hold, send func(validFor time.Duration) error) err
 		t.putOff, t.putOffEnd = h, now()+validFor
 	} else if isLast && now() >= t.keptUntil {
 		r.drop(t)
-		release := r.beginRelease(h.client, h.name, &h.claim)
+		release := r.beginRelease(h.client, h.name, h.token, &h.claim)
 		r.mu.Unlock()
 		defer r.endRelease(release)
 		return send(validFor)
@@ -227,9 +233,6 @@ func (r *registry) forget(h *hold) {
 func (r *registry) beginBareRelease(c *Client, name, token string) *releaseInFlight {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, a := range r.acquires[name] {
-		a.freed = append(a.freed, token)
-	}
 	var known *claim
 	for _, t := range slices.Clone(r.tenures[token]) {
 		if c.mayShareClusterWith(t.client) && slices.Contains(t.claim.names, name) {
@@ -240,7 +243,7 @@ func (r *registry) beginBareRelease(c *Client, name, token string) *releaseInFli
 			known = t.claim
 		}
 	}
-	return r.beginRelease(c, name, known)
+	return r.beginRelease(c, name, token, known)
 }
 
 func (r *registry) endRelease(release *releaseInFlight) {
@@ -254,7 +257,20 @@ func (r *registry) endRelease(release *releaseInFlight) {
 
 // The methods below need the mutex.
 
-func (r *registry) beginRelease(c *Client, name string, of *claim) *releaseInFlight {
+// takeFreed says whether the token is in freed, and empties that list. The next try waits for those releases, and repeats
+// one that has failed.
+func (a *acquireInFlight) takeFreed(token string) bool {
+	isFreed := slices.Contains(a.freed, token)
+	a.freed = nil
+	return isFreed
+}
+
+func (r *registry) beginRelease(c *Client, name, token string, of *claim) *releaseInFlight {
+	for _, a := range r.acquires[name] {
+		if of == nil || of.sharesTokenWith(a.claim) {
+			a.freed = append(a.freed, token)
+		}
+	}
 	release := &releaseInFlight{client: c, name: name, claim: of}
 	r.releases.add(name, release)
 	return release
@@ -275,7 +291,7 @@ func (r *registry) tidy(t *tenure) *releaseInFlight {
 	if r.drop(t); last == nil || now() < t.keptUntil || now() >= t.putOffEnd {
 		return nil
 	}
-	release := r.beginRelease(last.client, last.name, &last.claim)
+	release := r.beginRelease(last.client, last.name, last.token, &last.claim)
 	go func() {
 		defer r.endRelease(release)
 		err := last.release()
@@ -292,10 +308,10 @@ func (r *registry) drop(t *tenure) {
 	r.owned.remove(t.claim.names[0], t)
 }
 
-// isAwaited says whether an acquire in flight may have been answered with this token.
+// isAwaited says whether an acquire in flight may get a hold of this token.
 func (r *registry) isAwaited(t *tenure) bool {
 	return slices.ContainsFunc(r.acquires[t.claim.names[0]], func(a *acquireInFlight) bool {
-		return t.isWantedBy(a.client, a.claim)
+		return !a.isBare && t.isWantedBy(a.client, a.claim)
 	})
 }
 

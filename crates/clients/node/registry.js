@@ -250,14 +250,9 @@ function releaseToken(cluster, { name, token }, send) {
   const holding = holdingsByToken.get(token);
   const isRightLock =
     holding?.claim.names.includes(name) && cluster.mayBe(holding.claim.cluster);
-  const reply =
-    holding && isRightLock
-      ? holding.free(send)
-      : startRelease(name, token, undefined, send);
-  // An acquire in flight may have been answered with this token already.
-  const release = { token, claim: undefined, ended: reply.catch(() => {}) };
-  for (const flight of flightsByName.get(name)) flight.releases.push(release);
-  return reply;
+  return holding && isRightLock
+    ? holding.free(send)
+    : startRelease(name, token, undefined, send);
 }
 
 /**
@@ -275,6 +270,10 @@ function startRelease(name, token, claim, send) {
   /** @type {Release} */
   const release = { token, claim, ended: reply.then(forget, forget) };
   releasesByName.add(name, release);
+  // An acquire in flight may have been answered with this token already.
+  for (const flight of flightsByName.get(name)) {
+    if (!claim || claim.isLike(flight.claim)) flight.releases.push(release);
+  }
   return reply;
 }
 
