@@ -19,6 +19,8 @@ final class Acquisition
 
     /** @var array<array-key, true> the tokens that this process has released or lost during the request */
     public array $revoked = [];
+    /** False if the caller gets a bare token. */
+    public bool $isForLock = false;
 
     private readonly Process $process;
     private readonly Registry $registry;
@@ -48,12 +50,8 @@ final class Acquisition
     /** @throws LocksteadException */
     public function lock(): Lock
     {
-        return $this->run(function (): Lock {
-            if ($this->terms->owner !== null) {
-                $this->registry->addAcquire($this);
-            }
-            return $this->toLock($this->obtain());
-        });
+        $this->isForLock = true;
+        return $this->run(fn (): Lock => $this->toLock($this->obtain()));
     }
 
     /** @throws LocksteadException */
@@ -76,6 +74,9 @@ final class Acquisition
         try {
             $this->hasCaughtUp = $this->cluster->chores->catchUp($this->cluster, $this->terms->wantedNames());
             $this->completeReleases();
+            if ($this->terms->owner !== null) {
+                $this->registry->addAcquire($this);
+            }
             $result = $take();
             // The grant may have arrived just before a fork.
             $this->process->stopInChild();

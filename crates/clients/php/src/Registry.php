@@ -19,7 +19,7 @@ final class Registry
 
     /** @var array<array-key, array<array-key, Grant>> by each of their names, and then by token */
     private array $grants = [];
-    /** @var array<int, Acquisition> those for a Lock with an owner, by object id */
+    /** @var array<int, Acquisition> those with an owner, by object id */
     private array $acquires = [];
     /** @var array<int, Release> by object id */
     private array $releases = [];
@@ -93,12 +93,12 @@ final class Registry
         }
     }
 
-    /** Whether an acquire in flight may have been answered with this grant's token. */
+    /** Whether an acquire for a Lock may have been answered with this grant's token. */
     public function isAcquiring(Grant $grant): bool
     {
         foreach ($this->acquires as $acquire) {
-            $claim = $acquire->terms->claim;
-            if ($claim->sharesTokenWith($grant->claim) && !$acquire->cluster->isOther($grant->cluster)) {
+            $sharesToken = $acquire->terms->claim->sharesTokenWith($grant->claim);
+            if ($acquire->isForLock && $sharesToken && !$acquire->cluster->isOther($grant->cluster)) {
                 return true;
             }
         }
@@ -132,12 +132,18 @@ final class Registry
         } while ($releases !== $this->releases);
     }
 
-    /** Tells the guards of a token, and the acquires that may bring it, that it is gone. */
-    public function revoke(string $name, string $token, ?LocksteadException $cause = null): void
+    /** The cluster may have granted this token to an acquire in flight, just before its release. */
+    public function revokeForAcquires(string $token): void
     {
         foreach ($this->acquires as $acquire) {
             $acquire->revoked[$token] = true;
         }
+    }
+
+    /** Tells the guards of a token, and the acquires that may bring it, that it is gone. */
+    public function revoke(string $name, string $token, ?LocksteadException $cause = null): void
+    {
+        $this->revokeForAcquires($token);
         $grant = $this->grantsOf($name)[$token] ?? null;
         foreach ($grant === null ? [] : $grant->guards as $guard) {
             $guard->revoke($cause);

@@ -69,6 +69,7 @@ final class Release
     {
         $request = new Request(Request::RELEASE, ['name' => $this->name, 'token' => $this->token], $until);
         $isNewNote = $this->mayHaveOwner && LateReleases::add($this->name, $this->token);
+        Registry::current()->revokeForAcquires($this->token);
         $answer = (new Call($this->cluster, $request))->run();
         if ($isNewNote && in_array($answer->code, [null, 'not_holder'], true)) {
             LateReleases::remove($this->name, $this->token);

@@ -141,6 +141,15 @@ final class OwnerTest extends TestCase
     }
 
     /** @dataProvider transports */
+    public function testABareAcquireDoesNotReturnATokenThatWasReleasedMeanwhile(array $php): void
+    {
+        foreach (['$first->release();', '$client->release($name, $first->token);'] as $release) {
+            $code = 'echo $client->acquireAs($name, "me") === $first->token ? "old" : "new";';
+            self::assertSame('new', $this->interrupt('acquire', $php, $release, $code), $release);
+        }
+    }
+
+    /** @dataProvider transports */
     public function testAnAcquireDuringAReleaseGetsANewToken(array $php): void
     {
         foreach (['$first->release();', '$client->release($name, $first->token);'] as $release) {

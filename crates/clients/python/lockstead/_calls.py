@@ -350,6 +350,7 @@ class Calls:
         hold = release.hold
         assert hold
         release.until, release.send_late = now() + self._release_max, None
+        _registry.announce_release(hold)
         send = self._release(_proof(hold.name, hold.token), blocks=hold.taker.blocks)
         try:
             answer = yield from _late_releases.noted(hold.name, hold.token, send)

@@ -77,7 +77,7 @@ def is_nested(claim: Claim) -> bool:
 
 def begin(claim: Claim) -> None:
     """Counts an acquire as in flight, until `withdraw`."""
-    if claim.is_for_guard and claim.terms.owner is not None:
+    if claim.terms.owner is not None:
         for name in claim.terms.names:
             _table.add(name, claim)
 
@@ -109,7 +109,7 @@ def forget(hold: Hold) -> None:
 
 def withdraw(claim: Claim, unused: Hold | None = None) -> list[Release]:
     """Ends an acquire, and drops a hold that got no guard. Returns the releases that were put off and are due now."""
-    if not claim.is_for_guard or claim.terms.owner is None:
+    if claim.terms.owner is None:
         return []
     if unused:
         _discard(sorted(claim.terms.names)[1:], unused)
@@ -131,6 +131,13 @@ def leave(debt: Debt) -> Release | None:
 
     entries = _change(hold, with_debt)
     return next((entry for entry in entries if isinstance(entry, Release) and entry.hold is hold is entry.sender), None)
+
+
+def announce_release(hold: Hold) -> None:
+    """Tells the acquires of a bare token about a guard's release. It isn't put off for them, so it may cross a grant."""
+    for entry in _table.get(hold.name):
+        if isinstance(entry, Claim) and _is_twin(entry, hold):
+            entry.freed.add(hold.token)
 
 
 def finish(release: Release) -> None:
@@ -204,7 +211,7 @@ def _debts(entries: Entries, token: str) -> list[Debt]:
 def _may_take_over(entry: Entry, hold: Hold) -> bool:
     if isinstance(entry, Hold):
         return entry.token == hold.token
-    return isinstance(entry, Claim) and _is_twin(entry, hold)
+    return isinstance(entry, Claim) and entry.is_for_guard and _is_twin(entry, hold)
 
 
 def _is_twin(claim: Claim, hold: Hold) -> bool:

@@ -32,7 +32,7 @@ module Lockstead
     end
 
     # The Answer that grants the lock.
-    def grant = in_turn { @mutex.synchronize { take } }
+    def grant = in_turn { @mutex.synchronize { Registry.acquire_token(self) { take } } }
 
     # The lock, which is being renewed.
     def lease
@@ -113,7 +113,10 @@ module Lockstead
       end
     end
 
-    def late_release? = @terms.owner && LateReleases.may_end?(@terms.names, @grant.value[:token])
+    def late_release?
+      token = @grant.value[:token]
+      @terms.owner && (LateReleases.may_end?(@terms.names, token) || Registry.freed?(self, token))
+    end
 
     # Drops the grant, and sends the late release of its token again, in the time of this acquire.
     def repeat_release

@@ -41,6 +41,17 @@ module Lockstead
         end
       end
 
+      # Yields to acquire a bare token. No release is put off for that, so one may cross the grant: see +freed?+.
+      def acquire_token(acquisition)
+        synchronize { @token_acquires[acquisition] = [] } if acquisition.terms.owner
+        yield
+      ensure
+        synchronize { @token_acquires.delete(acquisition) } if acquisition.terms.owner
+      end
+
+      # Whether a release of this token has begun during +acquire_token+.
+      def freed?(acquisition, token) = synchronize { @token_acquires[acquisition]&.include?(token) }
+
       # Whether a release is in flight that may free the token which this acquire would get. Its end rings the bell.
       def releasing?(acquisition, bell)
         synchronize do
@@ -88,7 +99,7 @@ module Lockstead
           hold = holds(name).find { |other| other.token == token && !other.cluster.other?(cluster) }
           remove(hold) if hold
           release.terms = hold&.terms
-          @releases[release] = true
+          begin_release(release, token)
           @acquires.each { |acquisition, freed_tokens| freed_tokens << token if release.affects?(acquisition) }
           hold ? hold.leases.each { |lease| lease.lose('not_holder') } : []
         end
@@ -114,6 +125,8 @@ module Lockstead
         @holds = {}
         # For each acquire, the bare tokens that were released while it was in flight.
         @acquires = {}
+        # The same for the acquires of a bare token, with the tokens of leases too.
+        @token_acquires = {}
         @releases = {}.compare_by_identity
       end
 
@@ -151,7 +164,12 @@ module Lockstead
         remove(hold)
         return unless hold.release_due?
 
-        Release.new(hold.cluster, hold.terms.name, hold.terms, []).tap { |release| @releases[release] = true }
+        Release.new(hold.cluster, hold.terms.name, hold.terms, []).tap { |release| begin_release(release, hold.token) }
+      end
+
+      def begin_release(release, token)
+        @releases[release] = true
+        @token_acquires.each { |acquisition, freed_tokens| freed_tokens << token if release.affects?(acquisition) }
       end
 
       def end_release(release) = synchronize { @releases.delete(release) && release.bells.each(&:ring) }
