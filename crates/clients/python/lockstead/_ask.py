@@ -109,6 +109,7 @@ class Ask:
         slow: float = SLOW,
         tries_first: bool = False,
         is_in_crowd: bool = False,
+        caller_holds: str = "",
         on_trouble: Callable[[str], None] | None = None,
     ) -> None:
         self._cluster, self._path, self._body, self._budget = cluster, path, body, budget
@@ -117,6 +118,7 @@ class Ask:
         self._slow = slow if ttl is None else min(slow, ttl / 8)
         self._tries_first = tries_first
         self._is_in_crowd = is_in_crowd
+        self._caller_holds = caller_holds
         # Since when its tries get no file descriptor.
         self._starved_at = math.inf
         self._is_borrowing = False
@@ -408,7 +410,7 @@ class Ask:
         def request() -> bytes:
             if body and self._path == ACQUIRE:  # The time to connect must not cost a waiter its place.
                 body["queued_ms"] = ms(now() - self._budget.started)
-            return encode(address, self._path, body, cluster.id, key)
+            return encode(address, self._path, body, cluster.id, key, self._caller_holds)
 
         exchange = Exchange(cluster.pool, address, request, may_reuse=not is_suspect, spares=spares)
         # Further copies come ever more slowly, but silent nodes don't delay the first try at another.

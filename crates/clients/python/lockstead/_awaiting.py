@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import sys
 from collections.abc import Coroutine, Generator
 from typing import Any, final
 
@@ -104,6 +105,7 @@ class AsyncLock(Guard):
 
     async def __aenter__(self) -> AsyncLock:
         self._hold.refuse_reuse()
+        self._listing.enter(sys._getframe().f_back)
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
@@ -131,6 +133,7 @@ class Taking(Coroutine[Any, Any, AsyncLock]):
 
     async def __aenter__(self) -> AsyncLock:
         self._lock = await self._taking
+        self._lock._listing.enter(sys._getframe().f_back)
         return self._lock
 
     async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import functools
 import math
+import sys
 import threading
 import weakref
 from collections.abc import Callable
@@ -159,6 +160,7 @@ class Lock(Guard):
         # A `with` statement has looked up `__exit__` just now, and keeps it until its end.
         if bound := self._bound_exit and self._bound_exit():
             self._hold.alarms.append(weakref.ref(bound, functools.partial(release_orphan, self._calls, self._hold)))
+        self._listing.enter(sys._getframe().f_back)
         return self
 
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:

@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Any, cast
 from urllib.parse import quote, urlencode
 
-from . import _green, _inputs, _late_releases, _log, _registry
+from . import _caller_holds, _green, _inputs, _late_releases, _log, _registry
 from ._access import Access, Path
 from ._address import Address, read_endpoints
 from ._admission import Admissions, Groups, Ticket
@@ -109,7 +109,12 @@ class Calls:
 
     def claim(self, terms: Terms, *, blocks: bool, is_for_guard: bool) -> Claim:
         """Call this in the thread or task that takes the lock. `blocks` says that it won't use asyncio."""
-        return Claim(terms, self._cluster, Taker(blocks=blocks), is_for_guard=is_for_guard)
+        claim = Claim(terms, self._cluster, Taker(blocks=blocks), is_for_guard=is_for_guard)
+        if terms.wait:
+            claim.caller_holds = _caller_holds.header(claim.taker, self._cluster)
+        if not is_for_guard:
+            _caller_holds.note_bare_token()
+        return claim
 
     def acquire(self, claim: Claim) -> Steps[Hold]:
         """Takes a lock. If this raises or is interrupted, run `undo`."""
@@ -122,7 +127,7 @@ class Calls:
 
         if not claim.terms.wait:
             return (yield from with_place())
-        return (yield from admissions.waiters.run(claim.terms, budget.wait_end, with_place))
+        return (yield from admissions.waiters.run(claim.terms, claim.caller_holds, budget.wait_end, with_place))
 
     def undo(self, claim: Claim) -> Steps[None]:
         """Gives back what an acquire has got, or may have got, although it didn't return."""
@@ -280,6 +285,7 @@ class Calls:
                 budget,
                 tries_first=tries_first,
                 is_in_crowd=ticket.is_busy,
+                caller_holds=claim.caller_holds,
                 on_trouble=ticket.note_trouble,
             )
             try:

@@ -12,6 +12,7 @@ from datetime import datetime
 from typing import Literal
 
 from . import _inputs, _log, _registry
+from ._caller_holds import Listing
 from ._calls import Calls
 from ._hold import Ending, Hold, LostReason
 from ._interrupts import is_success
@@ -30,6 +31,7 @@ class Guard:
         self.period: datetime | None = hold.period
         self._calls = calls
         self._hold = hold
+        self._listing = Listing(hold, is_for_block=is_for_block)
         self._after_success = Ending(keep, "done" if hold.is_scheduled else None)
         # A callback instead of `__del__`, so that none runs after a release: it would swallow a KeyboardInterrupt.
         alarm = release_orphan if is_for_block else _warn_of_orphan

@@ -49,12 +49,15 @@ class SpeaksTls(Garbage):
     """What came is TLS."""
 
 
-def encode(address: Address, path: str, body: Json | None, cluster: str | None, key: str) -> bytes:
+def encode(address: Address, path: str, body: Json | None, cluster: str | None, key: str, holds: str = "") -> bytes:
     """The request, in one piece."""
     if body is None:
         return _encode_head(address, path, None, cluster, key)
     data = json.dumps(body).encode()
-    return _encode_head(address, path, len(data), cluster, key) + data
+    head = _encode_head(address, path, len(data), cluster, key)
+    if holds:  # This header changes too often for the cache.
+        head = head.removesuffix(b"\r\n") + f"lockstead-holds: {holds}\r\n\r\n".encode()
+    return head + data
 
 
 @functools.lru_cache(maxsize=HEADS_CACHED_MAX)

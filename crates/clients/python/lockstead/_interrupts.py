@@ -22,6 +22,8 @@ from . import _green
 HANDLE_RUN = asyncio.Handle._run.__code__
 # The instructions with which `with` and `async with` begin, in the versions of Python.
 WITH = {"SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL"}
+# The instructions after these that call `__enter__`, or await `__aenter__`.
+ENTERING = {"CACHE", "CALL", "EXTENDED_ARG", "GET_AWAITABLE", "LOAD_CONST", "SEND", "YIELD_FROM"}
 
 
 def is_success(error: BaseException | None) -> bool:
@@ -57,6 +59,13 @@ def is_called_by_with() -> bool:
         if instruction not in ("CACHE", "COPY", "EXTENDED_ARG"):
             return instruction in WITH
     return False
+
+
+def is_entering_with(frame: FrameType) -> bool:
+    """Whether the frame is at the start of a `with` statement."""
+    code = frame.f_code.co_code
+    instructions = (dis.opname[code[at]] for at in range(frame.f_lasti, -1, -2))
+    return next((each for each in instructions if each not in ENTERING), None) in WITH
 
 
 def start_thread(name: str, work: Callable[[], None]) -> None:

@@ -31,6 +31,8 @@ class Claim:
         # The request, for as long as a copy of it may have a grant or a place in the queue.
         self.leftovers: Leftovers | None = None
         self.hold: Hold | None = None
+        # The header `lockstead-holds`. Only an acquire with a wait has one.
+        self.caller_holds = ""
         # Tokens that this process has released since the request was made. A grant of one is worthless.
         self.freed: set[str] = set()
 

@@ -1,4 +1,4 @@
-"""The thread, greenlet or task that takes a lock, so that it can be warned if it waits for itself."""
+"""The thread, greenlet or task that takes a lock, so that its own holds can be told from the others."""
 
 from __future__ import annotations
 
@@ -22,6 +22,13 @@ class Taker:
     @property
     def kind(self) -> str:
         return "task" if not self.blocks else "thread" if self._greenlet is None else "greenlet"
+
+    @property
+    def is_task(self) -> bool:
+        return self._task is not None
+
+    def is_same(self, other: Taker) -> bool:
+        return other._thread is self._thread and other._greenlet == self._greenlet and other._task == self._task
 
     def holds_up(self, holder: Taker) -> bool:
         """Whether `holder` stands still while this caller waits. A blocking call stops all tasks of its thread."""

@@ -2,6 +2,9 @@
 
 Further callers queue here, in order. As in `_admission`, only a call itself joins a line or leaves it, and the first
 ones in the line have their turn.
+
+The leader can't find a deadlock through a caller that it doesn't see. So for each list of holds, one caller may pass a
+full line.
 """
 
 from __future__ import annotations
@@ -9,17 +12,19 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable
 
 from ._inputs import Terms
-from ._steps import Steps, T, Wait, Wakeup, now
+from ._steps import NAP_MAX, Steps, T, Wait, Wakeup, now
 
 WAITERS_MAX = 128
+PASSES_MAX = 128
 
 
 class Waiters:
     def __init__(self) -> None:
         # A thread may join a line just as it is dropped. That line still works, and the bound is only exceeded by it.
         self._lines: dict[Hashable, list[Wakeup]] = {}
+        self._passes: dict[tuple[Hashable, str], Wakeup] = {}
 
-    def run(self, terms: Terms, wait_end: float, call: Callable[[], Steps[T]]) -> Steps[T]:
+    def run(self, terms: Terms, holds: str, wait_end: float, call: Callable[[], Steps[T]]) -> Steps[T]:
         """Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock is held."""
         key = _key_of(terms)
         turn = Wakeup()
@@ -28,14 +33,21 @@ class Waiters:
             try:
                 line.append(turn)
                 while turn not in line[:WAITERS_MAX] and now() < wait_end:
-                    yield Wait(wait_end, wakeup=turn)
+                    if holds in ("none", "?"):
+                        yield Wait(wait_end, wakeup=turn)
+                    elif len(self._passes) < PASSES_MAX and self._passes.setdefault((key, holds), turn) is turn:
+                        break
+                    else:  # Nobody rings when a pass becomes free.
+                        yield Wait(min(wait_end, now() + NAP_MAX), wakeup=turn)
                 return (yield from call())
             finally:
-                self._leave(key, line, turn)
+                self._leave(key, holds, line, turn)
         finally:  # A signal handler may have raised in the first one.
-            self._leave(key, line, turn)
+            self._leave(key, holds, line, turn)
 
-    def _leave(self, key: Hashable, line: list[Wakeup], turn: Wakeup) -> None:
+    def _leave(self, key: Hashable, holds: str, line: list[Wakeup], turn: Wakeup) -> None:
+        if self._passes.get((key, holds)) is turn:
+            del self._passes[key, holds]
         if turn in line:
             line.remove(turn)
         for other in line[:WAITERS_MAX]:
