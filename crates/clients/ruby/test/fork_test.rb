@@ -43,4 +43,17 @@ class ForkTest < TestCase
     RUBY
     assert_equal %w[forked held], said.split
   end
+
+  def test_a_child_and_another_fiber_do_not_claim_the_holds_of_a_caller
+    said = program(<<~RUBY)
+      cluster = client.instance_variable_get(:@cluster)
+      show = proc { puts Lockstead.const_get(:CallerHolds).header(cluster).gsub(/[0-9]+/, 'N') }
+      client.lock('x') do
+        Process.wait(fork(&show))
+        Fiber.new(&show).resume
+        show.call
+      end
+    RUBY
+    assert_equal %w[none none N], said.split
+  end
 end

@@ -25,6 +25,7 @@ module Lockstead
       @wait = [wait, 0].max
       @keep = keep
       @self_wait = SelfWait.new
+      @holds = CallerHolds.header(@cluster) if @wait.positive?
       @ticket = Ticket.new(@cluster.admission)
       @bell = Bell.new
       @mutex = Mutex.new
@@ -62,7 +63,7 @@ module Lockstead
       @start = Lockstead.now
       wait_end = @start + @wait
       key = @fields.values_at(*Waiters::KEY) if @wait.positive?
-      @ticket.run(wait_end + @cluster.timeout, key:, wait_end:) do |give_up|
+      @ticket.run(wait_end + @cluster.timeout, key:, wait_end:, holds: @holds) do |give_up|
         @give_up = give_up
         yield
       end
@@ -181,7 +182,7 @@ module Lockstead
     end
 
     def ask(plan)
-      request = Request.acquire(plan) { fields_for_try }
+      request = Request.acquire(plan, @holds) { fields_for_try }
       call = Call.new(@cluster, request, @bell, give_up: @give_up, on_trouble: @ticket.method(:note_trouble))
       request.wait.positive? ? @ticket.begin_wait : @ticket.begin_request
       answer = call.run

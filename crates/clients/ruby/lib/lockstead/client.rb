@@ -65,7 +65,7 @@ module Lockstead
       terms.check_no_pool(:keep) if keep.positive?
       acquisition = prepare(terms, ttl:, wait:, labels:, keep:, delay_ms: Input.milliseconds(:delay, delay),
                                    unless_done: keep.positive?)
-      return hand_over(acquisition) { Lock.watched(acquisition.lease) } unless work
+      return hand_over(acquisition) { Lock.watched(CallerHolds.add(:guard, acquisition.lease)) } unless work
 
       terms.schedule ? hold(acquisition, :done, :failed, &work) : hold(acquisition, keep, 0, &work)
     end
@@ -203,7 +203,10 @@ module Lockstead
       Acquisition.new(@shared, terms, fields, wait: Input.seconds_or_infinity(:wait, wait), keep:)
     end
 
-    def take_token(acquisition) = hand_over(acquisition) { acquisition.grant.value[:token] }
+    def take_token(acquisition)
+      CallerHolds.note_bare_token
+      hand_over(acquisition) { acquisition.grant.value[:token] }
+    end
 
     def hand_over(acquisition)
       result = yield
@@ -218,7 +221,7 @@ module Lockstead
     def hold(acquisition, success, failure)
       exits = ExitWatch.new($!) # rubocop:disable Style/SpecialGlobalVars -- English would add globals to the program
       begin
-        lease = acquisition.lease
+        lease = CallerHolds.add(:block, acquisition.lease)
         lock = Lock.new(lease)
         exits.start if success != failure
         ending = failure

@@ -194,6 +194,7 @@ module Lockstead
     def conclude(ending)
       @endings << ending if @endings.empty?
       @ended.broadcast
+      CallerHolds.remove(self)
       @endings.first.equal?(ending)
     end
 

@@ -30,8 +30,8 @@ module Lockstead
     BROKEN = ->(body) { body in { fence: Integer, free_in_ms: Integer } }
 
     class << self
-      # +plan+ is a WaitPlan. The block gives the fields anew for each try.
-      def acquire(plan, &fields) = new(ACQUIRE, GRANTED, fields, plan)
+      # +plan+ is a WaitPlan, and +holds+ comes from CallerHolds. The block gives the fields anew for each try.
+      def acquire(plan, holds, &fields) = new(ACQUIRE, GRANTED, fields, plan, holds)
       # If there was no grant, this takes the lock, so it asks for as little as it can.
       def find_grant(fields) = new(ACQUIRE, GRANTED, { **fields.except(:delay_ms), ttl_ms: TTL_MS_MIN })
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
@@ -53,13 +53,14 @@ module Lockstead
       end
     end
 
-    attr_reader :path, :shape, :plan
+    attr_reader :path, :shape, :plan, :holds
 
-    def initialize(path, shape, fields = nil, plan = nil)
+    def initialize(path, shape, fields = nil, plan = nil, holds = nil)
       @path = path
       @shape = shape
       @fields = fields
       @plan = plan
+      @holds = holds
     end
 
     # For how many seconds a try that is sent now may wait for the lock.

@@ -25,9 +25,10 @@ module Lockstead
     # As Background.run, once there is a place. Raises Unavailable if there is none shortly before +give_up+.
     #
     # The time in which the program is blocked doesn't count, so the block gets the new time to give up. An acquire that
-    # may wait has the +key+ of its line among the Waiters, and a +wait_end+.
-    def run(give_up, key: nil, wait_end: nil)
+    # may wait has the +key+ of its line among the Waiters, a +wait_end+, and the list of its caller's +holds+.
+    def run(give_up, key: nil, wait_end: nil, holds: nil)
       @key = key
+      @holds = holds if holds&.match?(/\d/)
       errand = Errand.new do
         yield give_up + blocked_since(@blocked_at_arrival)
       ensure
@@ -66,7 +67,7 @@ module Lockstead
 
     # Gives up the place, or leaves the queue. It may be called repeatedly.
     def close
-      @admission.waiters.leave(@key, self) if @key
+      @admission.waiters.leave(@key, @holds, self) if @key
       @line.leave(self) do
         @admission.limit.halve_if_slow(@began, Lockstead.now, blocked_since(@blocked_at_request)) if @began
       end
@@ -116,9 +117,18 @@ module Lockstead
 
     # At the end of its wait a caller goes on without a turn, because only a node can say that the lock is held.
     def await_turn(errand, wait_end)
+      await_pass(errand, wait_end) if @holds
       return if ends_before?(errand) { wait_end }
 
       Background.run { take_turn(errand) if @admission.waiters.withdraw(@key, self) }
+    end
+
+    # Nobody says when a pass becomes free, so the caller asks again after each nap.
+    def await_pass(errand, wait_end)
+      until Background.run { @admission.waiters.pass(@key, @holds, self) && take_turn(errand) }
+        again = Lockstead.now + NAP
+        return if again > wait_end || ends_before?(errand) { again }
+      end
     end
 
     def await_place(errand, give_up)

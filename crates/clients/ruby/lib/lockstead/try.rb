@@ -103,14 +103,15 @@ module Lockstead
 
     def send_request(key)
       @sent = Lockstead.now
-      @response = exchange(@request.path, @request.body(sent), key)
+      @response = exchange(@request.path, @request.body(sent), key, @request.holds)
       node.round_trip = Lockstead.now - sent if wait.zero?
       response
     end
 
-    def exchange(path, body, key)
+    def exchange(path, body, key, holds = nil)
       headers = HEADERS.dup
       headers['lockstead-cluster'] = @cluster.id if @cluster.id
+      headers['lockstead-holds'] = holds if holds
       headers['authorization'] = "Bearer #{key}" if key
       @whole = false
       response = @connection.exchange(path, body, headers) { @heard = true }

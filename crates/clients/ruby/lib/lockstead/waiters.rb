@@ -5,6 +5,7 @@ module Lockstead
   # threads. Further callers queue here, in order. Only for background threads.
   class Waiters # :nodoc:
     AT_NODES_MAX = 128
+    PASSES_MAX = 128
     # The fields of an acquire that make its key. With the owner, a nested acquire never queues behind callers that
     # wait for its lock.
     KEY = %i[name names any_of mode limit permits owner schedule unless_done].freeze
@@ -12,14 +13,34 @@ module Lockstead
     def initialize
       @mutex = Mutex.new
       @lines = {}
+      @passes_by_pid = {}
     end
 
     # As the methods of Line, for the line of this +key+.
     def enter(key, member, &admit) = with_line(key) { |line| line.enter(member) { admit.call } }
     def withdraw(key, member) = with_line(key) { |line| line.withdraw(member) }
-    def leave(key, member) = with_line(key) { |line| line.leave(member) }
+
+    def leave(key, holds, member)
+      with_line(key) do |line|
+        passes.delete([key, holds]) if holds && passes[[key, holds]].equal?(member)
+        line.leave(member)
+      end
+    end
+
+    # The leader can't find a deadlock through a caller that it doesn't see. So for each list of +holds+, one member may
+    # pass a full line. Returns this member if it has left the queue for that.
+    def pass(key, holds, member)
+      with_line(key) do |line|
+        next if passes.size >= PASSES_MAX || passes.key?([key, holds])
+
+        passes[[key, holds]] = member if line.withdraw(member)
+      end
+    end
 
     private
+
+    # A forked child has none of its parent's callers.
+    def passes = @passes_by_pid[Process.pid] ||= {}
 
     def with_line(key)
       @mutex.synchronize do
