@@ -25,6 +25,7 @@ final class Acquisition
     private readonly Process $process;
     private readonly Registry $registry;
     private readonly SelfWait $selfWait;
+    private readonly ?string $holds;
     private readonly float $start;
     private readonly Polls $polls;
     /** @var array<string, mixed> those of the terms, without `zone_rule` once a node has refused that */
@@ -41,6 +42,7 @@ final class Acquisition
         $this->process = new Process();
         $this->registry = Registry::current();
         $this->selfWait = new SelfWait($cluster, $terms);
+        $this->holds = $terms->wait > 0 ? $this->registry->callerHolds->header($cluster) : null;
         $this->start = Clock::now();
         $this->polls = new Polls($cluster, $this->start, $this->start + $terms->wait);
         $this->fields = $terms->fields();
@@ -57,6 +59,7 @@ final class Acquisition
     /** @throws LocksteadException */
     public function token(): string
     {
+        $this->registry->callerHolds->hasAskedForToken = true;
         return $this->run(fn (): string => $this->obtain()->string('token'));
     }
 
@@ -223,7 +226,7 @@ final class Acquisition
             }
             return $fields + $polls->fields();
         };
-        return new Request(Request::ACQUIRE, $body, $this->until());
+        return new Request(Request::ACQUIRE, $body, $this->until(), holds: $this->holds);
     }
 
     private function alreadyDone(Answer $done): AlreadyDoneException

@@ -188,7 +188,9 @@ final class Call
         [$content, $wait] = $this->request->content();
         // Only closing its connection withdraws a wait, and a child process may have a copy of a kept connection.
         $isFresh = $wait > 0 || $this->distrustsIdle || $this->hasTryAt($node);
-        $try = new Exchange($node, $this->request->path, $content, $this->cluster->id, $this->key, $wait, $isFresh);
+        $path = $this->request->path;
+        $holds = $this->request->holds;
+        $try = new Exchange($node, $path, $content, $this->cluster->id, $this->key, $wait, $isFresh, $holds);
         if ($wait > 0) {
             $usual = max(1.0, 3 * $this->cluster->nodes->roundTrip($node));
             $doublings = min($this->abandonedWaits[$node->url] ?? 0, 3);

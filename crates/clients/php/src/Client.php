@@ -485,6 +485,7 @@ class Client
     {
         $keepEnds = Clock::now() + $keep;
         try {
+            Registry::current()->callerHolds->enterBlock($lock);
             $result = $work($lock);
             if (($this->timetable !== null || $keep > 0) && $lock->isHeld()) {
                 Outcome::requireDone($result);

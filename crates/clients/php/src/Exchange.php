@@ -37,6 +37,7 @@ final class Exchange
      * @param string|null $cluster the cluster that the request is meant for, if it is known
      * @param float       $wait    for how many seconds the node may hold the request
      * @param bool        $isFresh the request needs a new connection
+     * @param string|null $holds   the header `lockstead-holds`
      */
     public function __construct(
         public readonly Address $node,
@@ -46,6 +47,7 @@ final class Exchange
         public readonly ?Key $key,
         public readonly float $wait = 0,
         public readonly bool $isFresh = false,
+        private readonly ?string $holds = null,
     ) {
         $this->sent = Clock::now();
     }
@@ -56,6 +58,9 @@ final class Exchange
         $headers = ["host: {$this->node->authority}", 'accept-encoding: identity'];
         if ($this->cluster !== null) {
             $headers[] = "lockstead-cluster: {$this->cluster}";
+        }
+        if ($this->holds !== null) {
+            $headers[] = "lockstead-holds: {$this->holds}";
         }
         if ($this->key !== null) {
             $headers[] = $this->key->header();

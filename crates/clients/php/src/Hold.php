@@ -18,6 +18,8 @@ final class Hold
 {
     private const DEFAULT_TTL_MS = 30_000;
 
+    public readonly int $fence;
+
     /** @var WeakReference<Fiber>|null the fiber that took the lock; null for the main program */
     private readonly ?WeakReference $fiber;
     private readonly string $name;
@@ -41,7 +43,7 @@ final class Hold
     private ?LocksteadException $lastTrouble = null;
 
     public function __construct(
-        private readonly Cluster $cluster,
+        public readonly Cluster $cluster,
         private readonly Grant $grant,
         private readonly Terms $terms,
         Answer $answer,
@@ -51,9 +53,10 @@ final class Hold
         $this->fiber = $fiber === null ? null : WeakReference::create($fiber);
         $this->name = $terms->nameIn($answer);
         $this->token = $grant->token;
+        $this->fence = $answer->int('fence');
         $this->granted = Clock::now();
         $isJob = $answer->time('period') !== null;
-        $this->report = $isJob ? new SuccessReport($cluster, $terms->name, $answer->int('fence')) : null;
+        $this->report = $isJob ? new SuccessReport($cluster, $terms->name, $this->fence) : null;
         $this->ownTtlMs = $terms->ttlMs > 0 ? $terms->ttlMs : self::DEFAULT_TTL_MS;
         $this->extend($answer);
     }
@@ -62,12 +65,14 @@ final class Hold
     public function register(): void
     {
         $this->grant->add($this);
+        Registry::current()->callerHolds->add($this);
         FatalErrors::register($this, $this->abandon(...));
     }
 
     public function unregister(): void
     {
         $this->grant->remove($this);
+        Registry::current()->callerHolds->remove($this);
         FatalErrors::forget($this);
     }
 

@@ -17,6 +17,8 @@ final class Registry
 {
     private static ?self $current = null;
 
+    public readonly CallerHolds $callerHolds;
+
     /** @var array<array-key, array<array-key, Grant>> by each of their names, and then by token */
     private array $grants = [];
     /** @var array<int, Acquisition> those with an owner, by object id */
@@ -26,6 +28,7 @@ final class Registry
 
     private function __construct(private readonly int|false $process)
     {
+        $this->callerHolds = new CallerHolds();
     }
 
     /** A forked child begins with an empty one. */

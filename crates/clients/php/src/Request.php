@@ -29,6 +29,7 @@ final class Request
      * @param float $patience  after how many seconds without an answer a second try begins
      * @param bool  $isOfGuard a lock is lost at `$until`: the call ends then, and no trouble ends it sooner
      * @param bool  $isBrief   the call ends at `$until`, because its caller doesn't need the answer
+     * @param string|null $holds the header `lockstead-holds`
      */
     public function __construct(
         public readonly string $path,
@@ -37,6 +38,7 @@ final class Request
         public readonly float $patience = 1.0,
         public readonly bool $isOfGuard = false,
         public readonly bool $isBrief = false,
+        public readonly ?string $holds = null,
     ) {
     }
 

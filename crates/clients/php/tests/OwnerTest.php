@@ -87,6 +87,25 @@ final class OwnerTest extends TestCase
     }
 
     /** @requires extension pcntl */
+    public function testAForkedChildAndAnotherFiberDoNotClaimTheHoldsOfACaller(): void
+    {
+        $program = new Program([], $this->name, '
+            $header = fn () => Lockstead\Registry::current()->callerHolds->header($this->cluster);
+            $show = fn () => print($header->call($client) . ";");
+            $client->with($name, function () use ($show) {
+                if (pcntl_fork() === 0) {
+                    $show();
+                    exit;
+                }
+                pcntl_wait($status);
+                (new Fiber($show))->start();
+                $show();
+            });
+        ');
+        self::assertStringMatchesFormat('none;none;%d;', $program->said());
+    }
+
+    /** @requires extension pcntl */
     public function testAForkedChildDoesNotCountTheLocksOfItsParent(): void
     {
         $program = new Program([], $this->name, self::TAKE . '
