@@ -23,11 +23,12 @@ import {
 } from "./queues.js";
 import { href } from "./routes.js";
 import { text } from "./text.js";
+import { isQuiet } from "./top.js";
 import { unhealthyMembers } from "./trouble.js";
 import { badge, jobLink, lockLink, notice, section, table } from "./widgets.js";
 
-/** @import { Cluster, Contended, Job, JobTrouble, Link, Lock, Moment, Totals, Waiting } from "./types.js" */
-/** @typedef {{ jobs: JobTrouble | null, totals: Totals, contended: Contended[] }} Data */
+/** @import { Cluster, Contended, Job, JobTrouble, Link, Lock, Moment, Top, Totals, Waiting } from "./types.js" */
+/** @typedef {{ jobs: JobTrouble | null, totals: Totals, contended: Contended[], top: Top | null }} Data */
 
 /** The most rows for each kind of trouble, so that one kind can't push another off the first screen. */
 const ROWS_MAX = 3;
@@ -95,11 +96,13 @@ export function attention(data, moment) {
  * @param {Data} data
  * @param {Moment} moment
  */
-function allClear({ jobs, totals }, { isCurrent }) {
+function allClear({ jobs, totals, top }, { isCurrent }) {
   const { hold_off_ms, founders, other_clusters } = totals.cluster ?? {};
   const { overdue, failed } = jobs?.counts ?? {};
   const hasNotice = hold_off_ms || founders || other_clusters;
   if (!isCurrent || hasNotice || overdue || failed) return null;
+  // Clients that poll can be stuck without a queue, and the page can't tell them from standbys.
+  if (!isQuiet(top)) return null;
   const waits = totals.waiting?.standbys
     ? "only standbys wait for locks"
     : "nobody waits for a lock";
@@ -126,7 +129,7 @@ function moreLinks({ jobs, totals: { waiting } }) {
   ) => count > shown && h("a", { href }, `All ${number(count)} ${things}`);
   const links = [
     link(
-      "possible deadlocks",
+      "cycles of waits",
       WAITED_FOR,
       waiting?.possible_deadlocks,
       CYCLES_MAX,
@@ -159,7 +162,7 @@ function cycleRow(cycle) {
     tone: "bad",
     cells: [
       name !== null && lockLink(name),
-      deadlockBadge(),
+      deadlockBadge(cycle),
       cycleLines(cycle, PROGRAMS_MAX),
     ],
   };
@@ -192,7 +195,10 @@ function lockRow({ queue, lock }, waiting, moment) {
   // The lock tells more about a holder that waits for nothing.
   const leadsOn =
     chain.length > 1 ||
-    chain.some((link) => link.fence === null || link.name !== lock.name);
+    chain.some(
+      (link) =>
+        link.fence === null || link.name !== lock.name || link.waits_for_paused,
+    );
   return {
     key: `lock ${lock.name}`,
     tone: "warn",

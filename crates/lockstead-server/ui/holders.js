@@ -9,7 +9,7 @@ import { badge, detail, lockLink } from "./widgets.js";
 /** @import { Client, Holder, Link, Moment, Party, PastHold } from "./types.js" */
 
 /** The labels that clients set by themselves, and that `who` shows. */
-const STANDARD_LABELS = ["host", "program", "user", "pid"];
+const STANDARD_LABELS = ["host", "program", "program_script", "user", "pid"];
 /** The node keeps what another protocol needs in labels with this prefix. */
 const INTERNAL_PREFIX = "lockstead.";
 /** The labels that clients set for the node, and not for people. With another value, such a label is a user's own. */
@@ -27,6 +27,14 @@ export function nameOf({ owner, metadata, key, via }) {
 }
 
 /**
+ * The program of a party, with its script if it is an interpreter: `python3 backup.py`.
+ * @param {Client} party
+ */
+export function programOf({ metadata }) {
+  return [metadata.program, metadata.program_script].filter(Boolean).join(" ");
+}
+
+/**
  * Whether a waiter only waits to take over. The label stays on its hold, and then describes the wait before it.
  * @param {Party} party
  */
@@ -36,13 +44,13 @@ export function isStandby({ metadata }) {
 
 /** @param {Client} party */
 export function who(party) {
-  const { host, program, user, pid, client } = party.metadata;
+  const { host, user, pid, client } = party.metadata;
   const protocol = PROTOCOLS[party.via ?? ""];
   const name = nameOf(party);
   const facts = [
     host,
     party.via === "redis" && client ? `${protocol} ${client}` : protocol,
-    program,
+    programOf(party),
     user && `user ${user}`,
     pid && `pid ${pid}`,
     party.key && `key ${party.key}`,
@@ -152,7 +160,7 @@ export function timeLeft(holder, { ageMs }, chain) {
   if (holder.done) return [left, detail("kept")];
   // A countdown would promise an end that doesn't come.
   const isStuck =
-    chain?.some((link) => link.possible_deadlock) &&
+    chain?.some((link) => link.possible_deadlock && link.certain) &&
     chain.some((link) => link.fence === holder.fence);
   if (isStuck)
     return [

@@ -64,7 +64,7 @@ function cells(lock, queue, moment) {
   const holder = mainHolder(lock);
   const name = [
     lockLink(lock.name),
-    queue && isCycle(queue.chain) && h("div", {}, deadlockBadge()),
+    queue && isCycle(queue.chain) && h("div", {}, deadlockBadge(queue.chain)),
     lock.paused && h("div", {}, badge("Paused", "warn")),
   ];
   // A free lock has waiters if they also need another lock, or during a pause or a hold-off.

@@ -146,7 +146,7 @@ function queueTable(waiting, place, identity, moment) {
       ],
       waiterCount(queue) > 0 ? longestWait(queue, waiting, moment) : none(),
       isCycle(queue.chain)
-        ? [deadlockBadge(), cycleLines(queue.chain, 1)]
+        ? [deadlockBadge(queue.chain), cycleLines(queue.chain, 1)]
         : queue.paused
           ? pauseCause(queue.paused, moment.now)
           : (chainEnd(queue.chain, momentOf(waiting, moment).ageMs) ?? none()),

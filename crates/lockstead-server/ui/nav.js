@@ -1,6 +1,7 @@
 // The counts of trouble in the navigation. No badge means none. A count that is not known shows as "?".
 
 import { readsAll } from "./access.js";
+import { deadlockCount } from "./chains.js";
 import { byId, h, patch } from "./dom.js";
 import { counted, number } from "./format.js";
 import { poll } from "./poll.js";
@@ -70,9 +71,9 @@ async function jobCount() {
 
 async function lockCount() {
   const waiting = await loadWaiting();
-  const [deadlocks, count] = [waiting.possible_deadlocks, busyCount(waiting)];
+  const count = busyCount(waiting);
   return (
-    ifAny(deadlocks, "bad", counted(deadlocks, "possible deadlock")) ??
+    ifAny(waiting.possible_deadlocks, "bad", deadlockCount(waiting)) ??
     ifAny(count, "warn", `${number(count)} waited for`)
   );
 }

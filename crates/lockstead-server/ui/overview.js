@@ -1,4 +1,4 @@
-// The first view: everything that needs attention, each with its cause, and then a few of the held locks.
+// The first view: everything that needs attention, recent refusals and expiries, and a few of the held locks.
 
 import {
   attention,
@@ -14,7 +14,7 @@ import { emptyPage, scopeNote } from "./paging.js";
 import { busyCount } from "./queues.js";
 import { href } from "./routes.js";
 import { countTile, tiles } from "./tiles.js";
-import { hottestTile, loadHottest } from "./top.js";
+import { hottestTile, loadRecent, setbackSection } from "./top.js";
 import {
   contendedLoader,
   loadJobTrouble,
@@ -26,8 +26,8 @@ import { grantNotices, section } from "./widgets.js";
 
 /** @import { Data as Trouble } from "./attention.js" */
 /** @import { Route } from "./routes.js" */
-/** @import { Identity, Listing, Lock, Moment, Top, View } from "./types.js" */
-/** @typedef {Trouble & { page: Listing<Lock>, top: Top | null }} Data */
+/** @import { Identity, Listing, Lock, Moment, View } from "./types.js" */
+/** @typedef {Trouble & { page: Listing<Lock> }} Data */
 
 const LOCKS_MAX = 8;
 const START = { q: "", prefix: "", state: "", label: "", after: "" };
@@ -49,7 +49,7 @@ export function overviewView(_route, identity) {
         loadPage(signal),
         orUnknown(loadJobTrouble()),
         loadTotals(identity),
-        loadHottest(),
+        loadRecent(),
       ]);
       const queues = worstQueues(totals.waiting);
       const contended = await loadContended(queues, signal);
@@ -60,6 +60,7 @@ export function overviewView(_route, identity) {
       summary(data, moment),
       scopeNote(identity),
       attention(data, moment),
+      setbackSection(data.top),
       section("Held locks", heldLocks(data, identity, moment)),
     ],
   };

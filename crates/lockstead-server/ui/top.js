@@ -42,6 +42,9 @@ const FIGURES = /** @type {const} */ ([
   { id: "refusals", label: "Refusals", field: "refusals", show: number },
   { id: "expiries", label: "Expiries", field: "expiries", show: number },
 ]);
+/** Refusals and expiries, which can be trouble that forms no queue. */
+const SETBACKS = FIGURES.slice(2);
+const SETBACK_NAMES_MAX = 3;
 const WINDOWS = [
   { id: "5m", label: "5 min", ms: 300_000 },
   { id: "15m", label: "15 min", ms: 900_000 },
@@ -53,9 +56,9 @@ const ROWS_MAX = 10;
 /** A lock that was waited for less than this is hot only if it was refused. */
 const HOT_WAIT_MS = 1000;
 
-/** The figures for the overview's tile, or null if they are not known. */
-export const loadHottest = cached(
-  () => orUnknown(getTop({ window_ms: WINDOWS[0].ms, limit: 1 })),
+/** The figures for the overview, or null if they are not known. */
+export const loadRecent = cached(
+  () => orUnknown(getTop({ window_ms: WINDOWS[0].ms, limit: ROWS_MAX })),
   KEEP_MS,
 );
 
@@ -72,8 +75,6 @@ export function topView(route, identity) {
   const place = { ...placeOf(route, []), window: span.id, sort: figure.id };
   const url = (/** @type {object} */ change) =>
     href("top", { ...place, ...change });
-  const prefixLink = (/** @type {string} */ prefix) =>
-    h("a", { class: "name", href: url({ prefix }) }, text(prefix), "*");
   const query = { prefix: place.prefix, window_ms: span.ms, limit: ROWS_MAX };
   return {
     title: "Top",
@@ -86,7 +87,9 @@ export function topView(route, identity) {
           "Upgrade all nodes to see them.",
         );
       const locks = ranking("Lock", top.locks, figure, lockLink);
-      const prefixes = ranking("Prefix", top.prefixes, figure, prefixLink);
+      const prefixes = ranking("Prefix", top.prefixes, figure, (prefix) =>
+        prefixLink(prefix, place),
+      );
       return [
         h(
           "div",
@@ -106,7 +109,7 @@ export function topView(route, identity) {
         ),
         prefixes && section("Prefixes", prefixes),
         detail(
-          "Each time is the sum over all waiters or holders. Standbys don't count.",
+          "Each time is the sum over all waiters or holders. Standbys don't count. Prefixes may overlap.",
         ),
       ];
     },
@@ -143,6 +146,98 @@ export function hottestTile(top) {
       .join(", "),
     href: href("lock", { name: hot.name }),
   };
+}
+
+/**
+ * Whether the leader is known to have counted no refusal and no expiry.
+ * @param {Top | null} top
+ */
+export function isQuiet(top) {
+  return (
+    top !== null &&
+    [...top.locks, ...top.prefixes].every(
+      (row) => row.refusals + row.expiries === 0,
+    )
+  );
+}
+
+/**
+ * The names with the most refusals and expiries. Both can be normal, so they get no colour.
+ * @param {Top | null} top
+ */
+export function setbackSection(top) {
+  if (isQuiet(top)) return null;
+  const title = `Refusals and expiries (${WINDOWS[0].label})`;
+  if (!top)
+    return section(
+      title,
+      detail(
+        "These are not known. The leader does not answer, or is too old to count them.",
+      ),
+    );
+  const rows = SETBACKS.flatMap((figure) => setbackRows(top, figure));
+  return section(
+    title,
+    table(
+      "Refusals and expiries",
+      ["Figure", "Top locks", "Top prefixes"],
+      rows,
+    ),
+    detail(
+      "These are normal for standbys that poll, and for locks that are meant to expire. Otherwise, clients may be stuck or losing their locks.",
+      top.approximate && " The figures may be too low.",
+    ),
+  );
+}
+
+/**
+ * The row of a figure, unless it is zero for all names.
+ * @param {Top} top
+ * @param {Figure} figure
+ */
+function setbackRows(top, figure) {
+  const { id, label, field } = figure;
+  const locks = sorted(top.locks, figure);
+  const prefixes = sorted(top.prefixes, figure);
+  const all = [...locks, ...prefixes];
+  if (all.length === 0) return [];
+  // A prefix adds nothing if one name below it has its whole count.
+  const sums = prefixes.filter(
+    (prefix) =>
+      !all.some(
+        (row) =>
+          row !== prefix &&
+          row.name.startsWith(prefix.name) &&
+          row[field] === prefix[field],
+      ),
+  );
+  const list = (
+    /** @type {TopRow[]} */ rows,
+    /** @type {(name: string) => Child} */ link,
+  ) =>
+    rows.length === 0
+      ? none()
+      : rows
+          .slice(0, SETBACK_NAMES_MAX)
+          .map((row) =>
+            h("div", {}, `${number(row[field])} × `, link(row.name)),
+          );
+  const place = { window: WINDOWS[0].id, sort: id };
+  const cells = [
+    h("a", { href: href("top", place) }, label),
+    list(locks, lockLink),
+    list(sums, (prefix) => prefixLink(prefix, place)),
+  ];
+  return [{ key: id, cells }];
+}
+
+/**
+ * @param {string} prefix
+ * @param {Record<string, string>} place
+ */
+function prefixLink(prefix, place) {
+  const url = href("top", { ...place, prefix });
+  return h("a", { class: "name", href: url }, text(prefix), "*");
 }
 
 /**

@@ -83,6 +83,12 @@ export interface Link extends Client {
   fence: number | null;
   held_ms: number | null;
   possible_deadlock: boolean;
+  /** No guess leads to this link. In a cycle: the cycle is a fact. */
+  certain?: boolean;
+  /** Only if the blocker's program no longer uses the hold. */
+  state?: string;
+  /** The paused lock at which the chain ends. */
+  waits_for_paused?: string;
 }
 
 export interface LockDetails extends Lock {

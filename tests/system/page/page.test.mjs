@@ -318,6 +318,10 @@ describe("losing a key or a node", { concurrency: true }, () => {
       assert.equal(await link(page, "Cluster").count(), 0);
       await says(page, "Your key does not allow the page to check the nodes");
       await tile(page, "Locks waited for", "0$").waitFor();
+      for (const name of ["billing", "jobs/a"])
+        await assert.rejects(secure.cli("acquire", name, "--ttl", "10m"));
+      await page.reload();
+      await row(page, "Refusals", /^Refusals1 × jobs\/a–$/).waitFor();
 
       await link(page, "Top").click();
       await link(page, "Time held").click();
