@@ -1,21 +1,25 @@
-// The holds of a lock as bars, and its waits as lines below them, on a time axis that ends now.
+// The holds of a lock as bars, and its waits as lines below them, in a row for each client. The axis spans just these.
 
 import { h, svg } from "./dom.js";
 import { legend, styleOf } from "./endings.js";
-import { clock, dateTime, day, exactDuration, zoneName } from "./format.js";
-import { isStandby, nameOf } from "./holders.js";
-import { escaped } from "./text.js";
+import { clock, dateTime, day, exactDuration } from "./format.js";
+import { isStandby, nameOf, programOf } from "./holders.js";
+import { escaped, text } from "./text.js";
 
 /** @import { Holder, LockDetails, Party, PastHold, Waiter } from "./types.js" */
 /** @typedef {{ party: Party, start: number, end: number }} Span */
 /** @typedef {Span & { fence: number, why: string }} Bar */
 /** @typedef {{ start: number, end: number }} Axis */
 
+/** With more clients than this, the earliest ones share a row. */
+const ROWS_MAX = 8;
 /** Spans that overlap get a lane each. Any more than these share the last lane. */
-const HOLD_LANES = { countMax: 8, height: 26 };
+const HOLD_LANES = { countMax: 8, height: 18 };
 const WAIT_LANES = { countMax: 12, height: 8 };
 /** The shortest span is drawn with this share of the axis. */
 const SHARE_MIN = 1 / 250;
+/** A shorter axis shows milliseconds. */
+const SHORT_MS = 5000;
 const DAY_MS = 86_400_000;
 const WAIT = { label: "Waiting", style: "wait warn" };
 const STANDBY = { label: "Standby", style: "wait" };
@@ -31,13 +35,66 @@ export function timeline({ holders, waiters }, pastHolds, { now, ageMs }) {
   // A standby may wait for weeks, which would leave no room for the rest.
   const spans = [...bars, ...allWaits.filter(({ party }) => !isStandby(party))];
   if (spans.length === 0) return null;
-  const end = Math.max(now, ...spans.map((span) => span.end));
-  const axis = {
-    start: Math.min(end - 5000, ...spans.map((span) => span.start)),
-    end,
-  };
-  const waits = allWaits.filter((wait) => wait.end > axis.start);
+  const end = Math.max(...spans.map((span) => span.end));
+  const start = Math.min(end - 1, ...spans.map((span) => span.start));
+  const axis = { start, end };
+  const waits = allWaits.filter((wait) => wait.end > start && wait.start < end);
 
+  const rowOf = rowNamer([...bars, ...waits]);
+  const rows = [...new Set([...bars, ...waits].map(rowOf))].map((name) => {
+    const isOwn = (/** @type {Span} */ span) => rowOf(span) === name;
+    return h(
+      "div",
+      { class: "track small", "data-key": name },
+      text(name),
+      track(axis, bars.filter(isOwn), waits.filter(isOwn)),
+    );
+  });
+  return h(
+    "figure",
+    { class: "card timeline" },
+    rows,
+    h("div", { class: "track muted small" }, ticks(axis, now)),
+    legend(
+      bars.map(({ why }) => why),
+      `${exactDuration(end - start)} from ${dateTime(start)}`,
+      [...new Set(waits.map(kindOf))].map(({ label, style }) =>
+        h("span", { class: style }, label),
+      ),
+    ),
+  );
+}
+
+/**
+ * Makes a function that gives the label of a span's row.
+ * @param {Span[]} spans
+ * @returns {(span: Span) => string}
+ */
+function rowNamer(spans) {
+  const latestFirst = [...spans].sort((a, b) => b.end - a.end);
+  const clients = [...new Set(latestFirst.map(clientOf))];
+  if (clients.length <= ROWS_MAX) return clientOf;
+  const named = clients.slice(0, ROWS_MAX - 1);
+  const others = `${clients.length - named.length} others`;
+  return (span) => (named.includes(clientOf(span)) ? clientOf(span) : others);
+}
+
+/**
+ * The pid is left out, so that the runs of a script share a row.
+ * @param {Span} span
+ */
+function clientOf({ party }) {
+  return (
+    [nameOf(party), programOf(party)].filter(Boolean).join(" · ") || "Unnamed"
+  );
+}
+
+/**
+ * @param {Axis} axis
+ * @param {Bar[]} bars
+ * @param {Span[]} waits
+ */
+function track(axis, bars, waits) {
   const holdLanes = lanesOf(bars, HOLD_LANES);
   const waitLanes = lanesOf(waits, WAIT_LANES);
   const rectangles = bars.map((bar, index) => {
@@ -58,7 +115,7 @@ export function timeline({ holders, waiters }, pastHolds, { now, ageMs }) {
   const lines = waits.map((wait, index) => {
     const { label, style } = kindOf(wait);
     const { x, width } = placeOn(axis, wait);
-    const y = 8 + holdLanes.height + waitLanes.tops[index];
+    const y = 6 + holdLanes.height + waitLanes.tops[index];
     return svg(
       "line",
       { x1: percent(x), x2: percent(x + width), y1: y, y2: y, class: style },
@@ -66,50 +123,28 @@ export function timeline({ holders, waiters }, pastHolds, { now, ageMs }) {
     );
   });
 
-  const height = holdLanes.height + waitLanes.height + 6;
-  return h(
-    "figure",
-    { class: "card timeline" },
-    svg(
-      "svg",
-      {
-        height: height + 22,
-        role: "img",
-        "aria-label": "Timeline of the holds and waits in the tables",
-      },
-      ticks(axis, height),
-      svg("line", { x1: 0, x2: "100%", y1: height, y2: height }),
-      rectangles,
-      lines,
-    ),
-    legend(
-      bars.map(({ why }) => why),
-      `Times are in ${zoneName(end)}.`,
-      [...new Set(waits.map(kindOf))].map(({ label, style }) =>
-        h("span", { class: style }, label),
-      ),
-    ),
-  );
+  const height = holdLanes.height + waitLanes.height + 4;
+  // The tables have the same holds and waits as text.
+  return svg("svg", { height, "aria-hidden": "true" }, rectangles, lines);
 }
 
 /**
  * @param {Axis} axis
- * @param {number} height
+ * @param {number} now
  */
-function ticks({ start, end }, height) {
-  return ["start", "middle", "end"].map((anchor, index) => {
-    const time = start + ((end - start) * index) / 2;
-    const x = `${index * 50}%`;
-    const label = end - start > DAY_MS ? day(time) : clock(time);
-    return [
-      svg("line", { x1: x, x2: x, y1: 0, y2: height + 4 }),
-      svg(
-        "text",
-        { x, y: height + 18, "text-anchor": anchor },
-        anchor === "end" ? "now" : label,
-      ),
-    ];
-  });
+function ticks({ start, end }, now) {
+  const label = (/** @type {number} */ time) => {
+    if (time === end && end >= now) return "now";
+    if (end - start > DAY_MS) return day(time);
+    if (end - start >= SHORT_MS) return clock(time);
+    return `${clock(time)}.${String(Math.floor(time) % 1000).padStart(3, "0")}`;
+  };
+  const times = [start, (start + end) / 2, end];
+  return h(
+    "div",
+    { class: "ticks" },
+    times.map((time) => h("span", {}, label(time))),
+  );
 }
 
 /**
@@ -135,9 +170,9 @@ function lanesOf(spans, { countMax, height }) {
  * @param {Span} span
  */
 function placeOn(axis, span) {
-  const [from, to] = [span.start, span.end].map((time) =>
-    Math.max(0, (time - axis.start) / (axis.end - axis.start)),
-  );
+  const length = axis.end - axis.start;
+  const from = Math.max(0, (span.start - axis.start) / length);
+  const to = Math.min(1, (span.end - axis.start) / length);
   return { x: from, width: Math.max(to - from, SHARE_MIN) };
 }
 
@@ -150,8 +185,10 @@ function percent(share) {
  * @param {Span} span
  * @param {string} label
  */
-function hint({ party, start, end }, label) {
-  const name = escaped(nameOf(party)) || "Unnamed";
+function hint(span, label) {
+  const { party, start, end } = span;
+  const { pid } = party.metadata;
+  const name = escaped(clientOf(span) + (pid ? ` · pid ${pid}` : ""));
   return svg(
     "title",
     {},
