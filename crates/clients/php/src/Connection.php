@@ -138,9 +138,10 @@ final class Connection
         }
         // The request is not stored, because a dump would show its key.
         $request = $exchange->requestHead() . ($exchange->content ?? '');
-        $written = (int) fwrite($socket, substr($request, $this->sentBytes));
-        $exchange->copies += (int) ($this->sentBytes === 0 && $written > 0);
-        $this->sentBytes += $written;
+        // The copy counts before the write, because a signal handler may end the call right after it.
+        $exchange->copies += (int) ($this->sentBytes === 0);
+        $this->sentBytes += (int) fwrite($socket, substr($request, $this->sentBytes));
+        $exchange->copies -= (int) ($this->sentBytes === 0);
         $this->isSending = $this->sentBytes < strlen($request);
     }
 

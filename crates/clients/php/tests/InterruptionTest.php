@@ -89,6 +89,23 @@ final class InterruptionTest extends TestCase
         }
     }
 
+    public function testAnAcquireThatIsInterruptedRightAfterItsWriteIsGivenBack(): void
+    {
+        // The client finds this function before the global one.
+        $write = 'namespace Lockstead; function fwrite($socket, $bytes) {
+            $written = \fwrite($socket, $bytes);
+            if (str_starts_with($bytes, "POST /v1/locks/acquire")) {
+                stream_set_blocking($socket, true);
+                exit(fgets($socket));
+            }
+            return $written;
+        }';
+        $code = "eval('$write');" . '$client->lock($name, ttl: 600);';
+        $program = new Program(self::transports()['sockets'][0], $this->name, $code);
+        self::assertStringStartsWith('HTTP/1.1 200', $program->said());
+        self::assertNull($this->client->get($this->name));
+    }
+
     /** @dataProvider transports */
     public function testAnInterruptedAcquireLeavesTheLockOfAnOwner(array $php): void
     {
