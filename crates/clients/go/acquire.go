@@ -16,38 +16,39 @@ func (a acquisition) request() request {
 	return r
 }
 
-// acquireBare takes a lock that nothing renews.
-func (c *Client) acquireBare(ctx context.Context, body acquisition, b budget) (grant, error) {
-	if body.Owner == nil {
-		granted, _, err := c.acquire(ctx, body, b)
-		return granted, err
-	}
-	inFlight := &acquireInFlight{client: c, claim: body.claim(), isBare: true}
-	processRegistry.beginAcquire(inFlight)
-	defer processRegistry.endAcquire(inFlight)
-	for {
-		granted, _, err := c.acquire(ctx, body, b)
-		if err != nil || !processRegistry.isFreed(inFlight, granted.Token) {
-			return granted, err
-		}
-	}
-}
-
 // acquire takes a lock, and also returns until when to count on it. It returns no token that a late release could end.
-func (c *Client) acquire(ctx context.Context, body acquisition, b budget) (grant, time.Duration, error) {
+func (c *Client) acquire(ctx context.Context, body *acquisition, b budget) (grant, time.Duration, error) {
 	if b.wait > 0 {
+		body.holds = holdsOf(ctx)
 		key := body.waitKey()
-		if shard := &c.waiters[key%waiterShards]; shard.enter(ctx, key, b) {
+		shard := &c.waiters[key%waiterShards]
+		extra := extraWaiter{key, body.holds}
+		if shard.tryEnter(key) {
+			defer shard.leave(key)
+		} else if c.extraWaiters.tryEnter(extra) {
+			defer c.extraWaiters.leave(extra)
+		} else if shard.enter(ctx, key, b) {
 			defer shard.leave(key)
 		}
 	}
+	if body.purpose == forBareToken && !hasAskedForBareToken.Load() { // A store in each call would make all CPUs contend.
+		hasAskedForBareToken.Store(true)
+	}
+	var bare *acquireInFlight
+	if body.purpose == forBareToken && body.Owner != nil {
+		bare = processRegistry.beginAcquire(c, body)
+		defer processRegistry.endAcquire(bare)
+	}
 	for {
-		granted, deadline, err := c.obtain(ctx, &body, b)
+		granted, deadline, err := c.obtain(ctx, body, b)
 		if err != nil || body.Owner == nil {
 			return granted, deadline, explainTTL(err, body.givenTTL)
 		}
 		release, isLate := processLateReleases.find(body.names(), granted.Token)
 		if !isLate {
+			if bare != nil && processRegistry.isFreed(bare, granted.Token) {
+				continue
+			}
 			return granted, deadline, nil
 		}
 		if err := c.repeatRelease(ctx, release, b); err != nil {

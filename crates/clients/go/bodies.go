@@ -64,9 +64,20 @@ type acquisition struct {
 	RequestID  string // The same request again gets the same grant.
 	due        *due   // nil without a schedule
 
+	holds    callerHolds // empty without a wait
+	purpose  purpose
 	givenTTL time.Duration // before it was rounded, for messages
 	since    time.Duration // when the call began, on the clock of now; the time since then keeps its place in the queue
 }
+
+// purpose is the form in which a caller gets its lock.
+type purpose uint8
+
+const (
+	forBareToken purpose = iota // Acquire and the like
+	forGuard                    // Lock and the like
+	forBlock                    // Run and the like
+)
 
 // names returns a new slice of all names.
 func (a *acquisition) names() []string {

@@ -16,6 +16,7 @@ type hold struct {
 	outer       *hold   // the one in whose context it was taken, or nil
 	isExclusive bool
 	isScheduled bool
+	isBlock     bool // It lasts until the work of Run or the like returns.
 	fence       uint64
 	ttl         time.Duration // that the caller has asked for
 	delay       time.Duration

@@ -95,15 +95,15 @@ func (l Locker) Lock(ctx context.Context, name string, options Options) (*Lock, 
 	if err != nil {
 		return nil, err
 	}
+	body.purpose = forGuard
 	return l.client.lock(ctx, body, l.client.budget(options.Wait))
 }
 
 func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, error) {
-	inFlight := &acquireInFlight{client: c, claim: body.claim()}
-	processRegistry.beginAcquire(inFlight)
+	inFlight := processRegistry.beginAcquire(c, &body)
 	defer processRegistry.endAcquire(inFlight)
 	for {
-		granted, deadline, err := c.acquire(ctx, body, b)
+		granted, deadline, err := c.acquire(ctx, &body, b)
 		if err != nil {
 			return nil, err
 		}
@@ -123,6 +123,7 @@ func (c *Client) newHold(ctx context.Context, body acquisition, granted grant) *
 	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
 	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
 	h.isScheduled = body.due != nil
+	h.isBlock = body.purpose == forBlock
 	// The grant of an owner may have the longer TTL of an earlier acquire.
 	h.ttl = time.Duration(min(*granted.TTL, cmp.Or(body.TTL, defaultTTL.Milliseconds()))) * time.Millisecond
 	h.delay = time.Duration(body.Delay) * time.Millisecond

@@ -37,17 +37,18 @@ type Client struct {
 	// lock. The last try may take 6 s longer. New sets it to 10 s; change it before the first call.
 	Timeout time.Duration
 
-	nodes       *nodes
-	ca          string // a PEM file, or empty if the system says which certificates to trust
-	keys        keys
-	logger      *slog.Logger
-	cluster     atomic.Value // the id of the cluster, a string, once it is known
-	longestKeep atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
-	renewer     *renewer
-	admission   admission
-	waiters     [waiterShards]waiters
-	chores      chores
-	freeInboxes sync.Pool // not of the process, since a channel must not leave a bubble of testing/synctest
+	nodes        *nodes
+	ca           string // a PEM file, or empty if the system says which certificates to trust
+	keys         keys
+	logger       *slog.Logger
+	cluster      atomic.Value // the id of the cluster, a string, once it is known
+	longestKeep  atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
+	renewer      *renewer
+	admission    admission
+	waiters      [waiterShards]waiters
+	extraWaiters extraWaiters
+	chores       chores
+	freeInboxes  sync.Pool // not of the process, since a channel must not leave a bubble of testing/synctest
 
 	borrowedAt    atomic.Int64 // when a waiter borrowed a connection, on the clock of now; 0 once it is back
 	refusedPollAt atomic.Int64 // when the cluster last did so, on the clock of now
@@ -118,14 +119,14 @@ func New(endpoints string, options ...Option) (*Client, error) {
 // Acquire takes a lock and returns its token, a secret. If somebody else has the lock until the wait is over, the error is
 // [ErrHeld]. The lock ends after ttl unless you renew it; 0 means 30 s.
 func (c *Client) Acquire(ctx context.Context, name string, ttl, wait time.Duration) (token string, err error) {
-	granted, err := c.acquireBare(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl}, c.budget(wait))
+	granted, _, err := c.acquire(ctx, &acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl}, c.budget(wait))
 	return granted.Token, err
 }
 
 // AcquireAs renews the lock if this owner has it, and takes it if it is free. Otherwise the error is [ErrHeld]. Two programs
 // with the same owner both get the lock.
 func (c *Client) AcquireAs(ctx context.Context, name, owner string, ttl time.Duration) (token string, err error) {
-	granted, err := c.acquireBare(ctx, acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl, Owner: &owner}, c.budget(0))
+	granted, _, err := c.acquire(ctx, &acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl, Owner: &owner}, c.budget(0))
 	return granted.Token, err
 }
 

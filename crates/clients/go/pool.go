@@ -27,6 +27,7 @@ func (l Locker) LockAnyOf(ctx context.Context, pool []string, options Options) (
 	if err != nil {
 		return nil, err
 	}
+	body.purpose = forGuard
 	return l.client.lock(ctx, body, l.client.budget(options.Wait))
 }
 

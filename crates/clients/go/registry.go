@@ -87,7 +87,8 @@ func without[V comparable](all []V, value V) []V {
 }
 
 // beginAcquire puts off or notes the releases that could free the token of this acquire, until endAcquire.
-func (r *registry) beginAcquire(a *acquireInFlight) {
+func (r *registry) beginAcquire(c *Client, body *acquisition) *acquireInFlight {
+	a := &acquireInFlight{client: c, claim: body.claim(), isBare: body.purpose == forBareToken}
 	if a.claim.owner != "" {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -95,6 +96,7 @@ func (r *registry) beginAcquire(a *acquireInFlight) {
 			r.acquires.add(name, a)
 		}
 	}
+	return a
 }
 
 // endAcquire sends the releases that were put off only for this acquire. It waits a little for them, since the program may

@@ -40,6 +40,9 @@ func newRenewer(c *Client) *renewer {
 func (r *renewer) add(h *hold, deadline time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if !h.isBlock {
+		processGuards.Add(1)
+	}
 	r.prolong(h, deadline, 0)
 	if !r.isRunning {
 		r.isRunning = true
@@ -267,6 +270,9 @@ func (r *renewer) loseWith(h *hold, reason LostReason, lost *Error) {
 }
 
 func (r *renewer) drop(h *hold, cause error) {
+	if !h.isBlock && h.deadline != 0 {
+		processGuards.Add(-1)
+	}
 	r.delete(h)
 	h.end(cause)
 	if h.stopRenewal != nil {

@@ -71,6 +71,7 @@ func (l Locker) RunOnce(
 func (c *Client) run(
 	ctx context.Context, body acquisition, b budget, keep time.Duration, work func(context.Context, *Lock) error,
 ) error {
+	body.purpose = forBlock
 	lock, err := c.lock(ctx, body, b)
 	if err != nil {
 		return err

@@ -134,6 +134,9 @@ func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []
 		return nil, nil, err
 	}
 	asked.Header.Set("Content-Type", "application/json")
+	if body, ok := x.body.(*acquisition); ok && x.wait > 0 {
+		asked.Header.Set("Lockstead-Holds", string(body.holds))
+	}
 	if !x.node.isHint || !x.isGreeting() { // A hint has to name our cluster before it is told anything.
 		if cluster, isKnown := c.cluster.Load().(string); isKnown {
 			asked.Header.Set("Lockstead-Cluster", cluster)

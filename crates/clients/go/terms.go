@@ -71,7 +71,7 @@ func (l Locker) Acquire(ctx context.Context, name string, options Options) (Gran
 }
 
 func (c *Client) acquireGrant(ctx context.Context, body acquisition, b budget) (Grant, error) {
-	granted, err := c.acquireBare(ctx, body, b)
+	granted, _, err := c.acquire(ctx, &body, b)
 	if err != nil {
 		return Grant{}, err
 	}

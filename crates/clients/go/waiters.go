@@ -4,11 +4,15 @@ import (
 	"container/list"
 	"context"
 	"hash/maphash"
+	"slices"
 	"sync"
 )
 
 // waitersMax is how many callers with the same request may wait at the nodes. Each needs a connection there.
 const waitersMax = 128
+
+// extraWaitersMax is how many callers of a client may wait at the nodes although their line is full.
+const extraWaitersMax = 128
 
 // waiterShards is into how many parts a client splits them, so that the callers of different locks rarely share a mutex.
 const waiterShards = 64
@@ -50,17 +54,32 @@ func (a *acquisition) waitKey() waitKey {
 	return waitKey(maphash.Comparable(waitKeySeed, asked))
 }
 
-// enter returns true at the caller's turn, which must end with leave. It returns false at the end of the context or of the
-// wait. After its wait the caller still asks a node, because only a node can say that the lock is held.
-func (w *waiters) enter(ctx context.Context, key waitKey, b budget) bool {
+// tryEnter is enter for a caller that doesn't queue.
+func (w *waiters) tryEnter(key waitKey) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	return w.takeFreeTurn(key)
+}
+
+// takeFreeTurn needs the mutex.
+func (w *waiters) takeFreeTurn(key waitKey) bool {
 	if w.atNodes == nil {
 		w.atNodes = map[waitKey]int{}
 		w.queues = map[waitKey]*list.List{}
 	}
 	if w.atNodes[key] < waitersMax {
 		w.atNodes[key]++
+		return true
+	}
+	return false
+}
+
+// enter returns true at the caller's turn, which must end with leave. It returns false at the end of the context or of the
+// wait. After its wait the caller still asks a node, because only a node can say that the lock is held.
+func (w *waiters) enter(ctx context.Context, key waitKey, b budget) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.takeFreeTurn(key) {
 		return true
 	}
 	queue := w.queues[key]
@@ -90,4 +109,33 @@ func (w *waiters) leave(key waitKey) {
 	if w.atNodes[key] == 0 {
 		delete(w.atNodes, key)
 	}
+}
+
+// extraWaiters lets one caller for each list of holds pass a full line. In the client's queue it would hide a deadlock from
+// the leader. The zero value is empty.
+type extraWaiters struct {
+	mu      sync.Mutex
+	atNodes []extraWaiter
+}
+
+type extraWaiter struct {
+	key   waitKey
+	holds callerHolds
+}
+
+// tryEnter says whether the caller may pass. If so, it must call leave.
+func (e *extraWaiters) tryEnter(caller extraWaiter) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !caller.holds.hasFence() || len(e.atNodes) == extraWaitersMax || slices.Contains(e.atNodes, caller) {
+		return false
+	}
+	e.atNodes = append(e.atNodes, caller)
+	return true
+}
+
+func (e *extraWaiters) leave(caller extraWaiter) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.atNodes = without(e.atNodes, caller)
 }
