@@ -6,6 +6,7 @@ const { Ticket } = require("./admission.js");
 const { ACQUIRE, deadlineOf, LIVEZ, RELEASE } = require("./answers.js");
 const { crypto, os, path, performance, util } = require("./builtins.js");
 const { Call } = require("./call.js");
+const { callerHolds, noteBareAcquire } = require("./caller-holds.js");
 const { endsWithin, now, TIMER_MAX } = require("./clock.js");
 const {
   AlreadyDoneError,
@@ -27,7 +28,7 @@ const { Waiters } = require("./waiters.js");
  * @typedef {import("./claim.js").Claim} Claim
  * @typedef {import("./lease.js").Lease} Lease
  * @typedef {import("./options.js").Terms} Terms
- * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal }} Time
+ * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal, holds?: string }} Time
  */
 
 const LABEL_BYTES_MAX = 256;
@@ -54,10 +55,12 @@ class Acquirer {
   async acquire(claim, terms, guard) {
     const { wait, signal } = terms;
     const { timeout } = this.#cluster;
-    const time = { started: performance.now(), wait, timeout, signal };
+    const holds = wait > 0 ? callerHolds() : undefined;
+    if (!guard) noteBareAcquire();
+    const time = { started: performance.now(), wait, timeout, signal, holds };
     const acquire = () => this.#acquireInTurn(claim, terms, time, guard);
-    if (!(wait > 0)) return acquire();
-    return this.#waiters.run(claim, terms, time.started + wait, acquire);
+    if (holds === undefined) return acquire();
+    return this.#waiters.run(claim, terms, holds, time.started + wait, acquire);
   }
 
   /**

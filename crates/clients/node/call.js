@@ -46,6 +46,7 @@ const { addAbortAction, removeAbortAction } = require("./signals.js");
  * @property {number} [started] when its time began, by performance.now()
  * @property {number} [wait] its time before `timeout` begins
  * @property {boolean} [queues] it waits at a node for a lock, during `wait`
+ * @property {string} [holds] the header `lockstead-holds` of a try that waits
  * @property {import("./admission.js").Ticket} [ticket] that of an acquire
  * @property {number} [timeout] default: that of the client
  * @property {number} [patience] the silence after which the next try starts
@@ -326,7 +327,7 @@ class Call {
 
   /** @param {Address} address */
   #start(address, isGreeting = this.#needsGreeting(address)) {
-    const { query, background, isChore } = this.#options;
+    const { query, background, isChore, holds } = this.#options;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
     const { takesPolls } = this.#cluster;
     const isBorrowing = waitLeft > 0 && this.#mayBorrow();
@@ -342,6 +343,7 @@ class Call {
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
     const body = isGreeting ? undefined : this.#body(wait, continued);
     const headers = this.#cluster.headers(this.#key);
+    if (wait > 0 && holds) headers["lockstead-holds"] = holds;
     const sparedIfBusy =
       wait > 0 && !isBorrowing ? SPARED_BY_WAITERS : SPARED_BY_ACQUIRES;
     // The time to connect must not cost a waiter its place.

@@ -5,6 +5,7 @@
 const { Acquirer } = require("./acquirer.js");
 const { BREAK, GET, LIST, RELEASE, RENEW } = require("./answers.js");
 const { util } = require("./builtins.js");
+const { noteGuard } = require("./caller-holds.js");
 const { Claim } = require("./claim.js");
 const { Cluster } = require("./cluster.js");
 const { parseEndpoints } = require("./endpoints.js");
@@ -106,13 +107,16 @@ class Client {
   }
 
   async lock(name, options) {
-    const { lock } = await this.#lock(name, this.#terms(options, LOCK_OPTIONS));
+    const terms = this.#terms(options, LOCK_OPTIONS);
+    const { lock, lease } = await this.#lock(name, terms);
+    noteGuard(lease);
     return lock;
   }
 
   async lockAnyOf(pool, options) {
     const terms = this.#terms(options, LOCK_OPTIONS);
-    const { lock } = await this.#lockAnyOf(pool, terms);
+    const { lock, lease } = await this.#lockAnyOf(pool, terms);
+    noteGuard(lease);
     return lock;
   }
 

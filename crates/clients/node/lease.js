@@ -4,6 +4,7 @@
 "use strict";
 
 const { deadlineOf } = require("./answers.js");
+const { forgetGuard } = require("./caller-holds.js");
 const { now } = require("./clock.js");
 const { NotHolderError } = require("./errors.js");
 const { printable } = require("./log.js");
@@ -46,9 +47,11 @@ class Lease {
    * @param {import("./renewer.js").Renewer} renewer
    */
   constructor(granted, claim, renewer) {
-    const { name, token, ttl_ms } = granted.answer;
+    const { name, token, fence, ttl_ms } = granted.answer;
     /** @type {{ name: string, token: string }} */
     this.proof = { name, token };
+    /** @type {number} */
+    this.fence = fence;
     this.#ttl = ttl_ms;
     this.#ownTtl = Math.min(ttl_ms, claim.ttl || TTL_DEFAULT);
     this.deadline = deadlineOf(granted);
@@ -115,6 +118,7 @@ class Lease {
     this.hasEnded = true;
     this.#renewer.forget(this);
     this.holding.leave(this);
+    forgetGuard(this);
   }
 
   /**

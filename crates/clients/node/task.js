@@ -98,6 +98,7 @@ function leasesOfTask() {
 }
 
 exports.claimsOfTask = claimsOfTask;
+exports.leasesOfTask = leasesOfTask;
 exports.outsideTask = outsideTask;
 exports.requireFinished = requireFinished;
 exports.runHolding = runHolding;

@@ -6,10 +6,18 @@
 const { Line } = require("./line.js");
 
 const WAITERS_MAX = 128;
+const EXTRAS_MAX = 128;
 
 class Waiters {
   /** @type {Map<string, Line>} */
   #lines = new Map();
+  /**
+   * The callers that have passed a full line: one for each list of holds. In the
+   * queue they would hide a deadlock from the leader.
+   *
+   * @type {Set<string>}
+   */
+  #extras = new Set();
 
   /**
    * Runs an acquire at its turn, or else at the end of its wait: only a node can
@@ -18,10 +26,11 @@ class Waiters {
    * @template Result
    * @param {import("./claim.js").Claim} claim
    * @param {import("./options.js").Terms} terms
+   * @param {string} holds the header `lockstead-holds`
    * @param {number} waitEnd by performance.now()
    * @param {() => Promise<Result>} acquire
    */
-  async run(claim, { due, unlessDone, signal }, waitEnd, acquire) {
+  async run(claim, { due, unlessDone, signal }, holds, waitEnd, acquire) {
     const { names, isPool, permits, limit, owner } = claim;
     const locks = [[...names].sort(), isPool, permits, limit];
     // With the owner, a nested acquire never queues behind callers that wait for
@@ -29,8 +38,15 @@ class Waiters {
     const key = JSON.stringify([locks, owner, due?.schedule, unlessDone]);
     const line = this.#lines.get(key) ?? new Line(() => WAITERS_MAX);
     this.#lines.set(key, line);
-    if (!line.tryEnter() && !(await line.queue(() => waitEnd, { signal }))) {
-      return acquire();
+    if (!line.tryEnter()) {
+      const extra = key + holds;
+      const hasFence = /\d/.test(holds);
+      const hasRoom = this.#extras.size < EXTRAS_MAX;
+      if (hasFence && hasRoom && !this.#extras.has(extra)) {
+        this.#extras.add(extra);
+        return acquire().finally(() => this.#extras.delete(extra));
+      }
+      if (!(await line.queue(() => waitEnd, { signal }))) return acquire();
     }
     try {
       return await acquire();
