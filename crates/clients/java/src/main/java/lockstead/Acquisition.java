@@ -35,6 +35,7 @@ final class Acquisition {
   private final Claim claim;
   private final Owners.Entry owner;
   private final Map<String, Object> fields;
+  private final String holds;
   private final long begunMs = Clock.nowMs();
   private final long waitUntilMs;
   private final long deadlineMs;
@@ -54,6 +55,7 @@ final class Acquisition {
     LockOptions options = claim.options();
     waitUntilMs = begunMs + options.waitMs();
     deadlineMs = waitUntilMs + engine.cluster.timeoutMs;
+    holds = options.waitMs() > 0 ? CallerHolds.ofThisThread() : "";
     fields = claim.target();
     fields.putAll(options.fields());
     if (options.keepMs() > 0) {
@@ -83,7 +85,7 @@ final class Acquisition {
   /** Returns a grant whose deadline has not passed, and that no late release can end. */
   Reply run() throws InterruptedException {
     return claim.options().waitMs() > 0
-        ? engine.waiters.run(claim, waitUntilMs, this::runInTurn)
+        ? engine.waiters.run(claim, holds, waitUntilMs, this::runInTurn)
         : runInTurn();
   }
 
@@ -204,7 +206,7 @@ final class Acquisition {
     }
     Request.Rank inCrowd =
         waitMs > BRIEF_POLL_MS ? Request.Rank.WAITER_IN_CROWD : Request.Rank.ACQUIRE_IN_CROWD;
-    return Request.acquire(body, isQuiet ? Request.Rank.USUAL : inCrowd);
+    return Request.acquire(body, isQuiet ? Request.Rank.USUAL : inCrowd, waitMs > 0 ? holds : "");
   }
 
   private void cancel(String requestId, @Nullable Reply granted) {

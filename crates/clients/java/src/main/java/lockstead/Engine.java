@@ -38,7 +38,7 @@ final class Engine {
 
   static {
     // A class that is first needed while the heap is full stays unusable for good.
-    for (Class<?> needed : List.of(Log.class, LostReason.class, Text.class)) {
+    for (Class<?> needed : List.of(CallerHolds.class, Log.class, LostReason.class, Text.class)) {
       try {
         MethodHandles.lookup().ensureInitialized(needed);
       } catch (IllegalAccessException e) {
@@ -59,20 +59,22 @@ final class Engine {
     Owners.Entry owner = Owners.beginAcquire(claim);
     Grant grant = null;
     try {
-      grant = new Grant(new Acquisition(this, claim, owner).run().body());
+      Acquisition acquisition = new Acquisition(this, claim, owner);
+      CallerHolds.noteBareAcquire();
+      grant = new Grant(acquisition.run().body());
       return grant;
     } finally {
       owner.endAcquire(grant, null);
     }
   }
 
-  Guard lock(Claim asked) throws InterruptedException {
+  Guard lock(Claim asked, Lease.Scope scope) throws InterruptedException {
     Claim claim = checkKeep(asked);
     Owners.Entry owner = Owners.beginAcquire(claim);
     Lease lease = null;
     try {
       Reply granted = new Acquisition(this, claim, owner).run();
-      lease = new Lease(claim, new Grant(granted.body()), granted, cluster.threads);
+      lease = new Lease(claim, scope, new Grant(granted.body()), granted, cluster.threads);
     } finally {
       owner.endAcquire(lease == null ? null : lease.grant, lease);
     }
@@ -90,6 +92,10 @@ final class Engine {
   }
 
   private void keepAlive(Lease lease) {
+    CallerHolds.add(lease);
+    if (!lease.isHeld()) { // A release by the bare token may have come first.
+      CallerHolds.remove(lease);
+    }
     renewer.add(lease);
     if (lease.outlastsClient()) {
       lasting.add(lease);

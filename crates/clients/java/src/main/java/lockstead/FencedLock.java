@@ -175,11 +175,10 @@ public final class FencedLock implements Lock {
       Duration wait = Duration.ofMillis(Math.max(waitUntilMs - Clock.nowMs(), 0));
       Guard guard;
       try {
-        guard = engine.lock(Claim.of(name, options.waitUpTo(wait)));
+        guard = engine.lock(Claim.of(name, options.waitUpTo(wait)), Lease.Scope.TAKER);
       } catch (HeldException e) {
         return false;
       }
-      guard.endWithThread();
       if (holdings.begin(name, guard)) {
         return true;
       }

@@ -146,11 +146,6 @@ public final class Guard implements AutoCloseable {
     return "Guard[" + Text.quote(name()) + ", fence " + fence() + "]";
   }
 
-  /** Stops the renewals once the thread that took the lock has ended. */
-  void endWithThread() {
-    lease.endsWithTaker = true;
-  }
-
   @Nullable NotHolderException loss() {
     return lease.loss();
   }

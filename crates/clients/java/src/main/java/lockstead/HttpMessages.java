@@ -75,6 +75,9 @@ final class HttpMessages implements AsyncClientExchangeHandler {
     if (!exchange.route.cluster().isEmpty()) {
       message.addHeader("lockstead-cluster", exchange.route.cluster());
     }
+    if (!request.holds().isEmpty()) {
+      message.addHeader("lockstead-holds", request.holds());
+    }
     if (!key.isEmpty()) {
       message.addHeader("authorization", "Bearer " + key);
     }

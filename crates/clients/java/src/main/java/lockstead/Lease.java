@@ -34,7 +34,7 @@ final class Lease {
   @Nullable WeakReference<Guard> guard;
 
   /** Only its taker can release it. */
-  volatile boolean endsWithTaker;
+  final boolean endsWithTaker;
 
   /** Why the last renewal has failed, for the message of a loss. */
   volatile String trouble = "";
@@ -46,6 +46,12 @@ final class Lease {
   private volatile @Nullable Loss loss;
   private volatile boolean isEnded;
 
+  /** The threads that may end a lease. */
+  enum Scope {
+    TAKER,
+    ANY_THREAD
+  }
+
   private record Loss(LostReason reason, String message) {}
 
   private record Callback(
@@ -55,10 +61,11 @@ final class Lease {
     }
   }
 
-  Lease(Claim claim, Grant grant, Reply granted, Threads threads) {
+  Lease(Claim claim, Scope scope, Grant grant, Reply granted, Threads threads) {
     this.claim = claim;
     this.grant = grant;
     this.threads = threads;
+    endsWithTaker = scope == Scope.TAKER;
     // The grant's TTL may be the longer one of another guard with the same owner.
     ttlMs = Math.min(granted.body().number("ttl_ms"), claim.options().ttlMs());
     deadlineMs = granted.deadlineMs();
@@ -117,6 +124,7 @@ final class Lease {
     } finally {
       lock.unlock();
     }
+    CallerHolds.remove(this);
     startCallbacks();
     Log.warn(message);
   }
@@ -187,6 +195,7 @@ final class Lease {
 
   /** Stops the renewals. Returns false if that has happened before. */
   boolean end() {
+    CallerHolds.remove(this);
     isHeld();
     lock.lock();
     try {

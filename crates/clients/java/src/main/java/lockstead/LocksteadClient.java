@@ -66,14 +66,14 @@ public final class LocksteadClient implements AutoCloseable {
    *     work
    */
   public Guard lock(String name, LockOptions options) throws InterruptedException {
-    return engine.lock(Claim.of(name, options));
+    return engine.lock(Claim.of(name, options), Lease.Scope.ANY_THREAD);
   }
 
   /**
    * Like {@link #lock}, for the first lock of the pool that is free. {@link Guard#name} says which.
    */
   public Guard lockAnyOf(List<String> pool, LockOptions options) throws InterruptedException {
-    return engine.lock(Claim.anyOf(pool, options));
+    return engine.lock(Claim.anyOf(pool, options), Lease.Scope.ANY_THREAD);
   }
 
   /** The lock of this name as a {@link Lock}, with a TTL of 30 s. This sends no request. */

@@ -53,6 +53,20 @@ final class Places {
     }
   }
 
+  /** Takes a place if one is free, and returns whether it has. */
+  boolean tryTake() {
+    lock.lock();
+    try {
+      if (free <= 0) {
+        return false;
+      }
+      free--;
+      return true;
+    } finally {
+      lock.unlock();
+    }
+  }
+
   /** Gives places back, or changes their number. */
   void add(int count) {
     lock.lock();

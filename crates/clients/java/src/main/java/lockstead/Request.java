@@ -12,8 +12,9 @@ import org.jspecify.annotations.Nullable;
  *
  * @param body empty for a GET; a {@code LongSupplier} in it is read when the request is sent
  * @param isWhole whether a success has the fields that its caller needs; if not, it is no response
+ * @param holds the header {@code lockstead-holds}, or empty
  */
-record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank rank) {
+record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank rank, String holds) {
   static final Request LIVEZ = get("/livez", json -> true);
 
   /** The claim of a request to a connection. A crowd is a client's many open acquires. */
@@ -39,6 +40,10 @@ record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank r
     this(path, body, isWhole, Rank.USUAL);
   }
 
+  Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank rank) {
+    this(path, body, isWhole, rank, "");
+  }
+
   /** The query has names and values in turn. */
   static Request get(String path, Predicate<Json> isWhole, String... query) {
     StringBuilder target = new StringBuilder(path);
@@ -49,7 +54,7 @@ record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank r
     return new Request(target.toString(), Map.of(), isWhole);
   }
 
-  static Request acquire(Map<String, ?> body, Rank rank) {
+  static Request acquire(Map<String, ?> body, Rank rank, String holds) {
     return new Request(
         "/v1/locks/acquire",
         body,
@@ -58,7 +63,8 @@ record Request(String path, Map<String, ?> body, Predicate<Json> isWhole, Rank r
                 && json.number("fence") > 0
                 && !json.string("token").isEmpty()
                 && json.has("name"),
-        rank);
+        rank,
+        holds);
   }
 
   /** With a TTL of 0, the lock keeps the one that it has. */

@@ -1,8 +1,10 @@
 package lockstead;
 
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.jspecify.annotations.Nullable;
 
@@ -12,10 +14,17 @@ import org.jspecify.annotations.Nullable;
  */
 final class Waiters {
   private static final int AT_NODES_MAX = 128;
+  private static final int EXTRAS_MAX = 128;
   private static final long BORROW_MS_MAX = 1_000;
 
   private final Map<List<?>, Line> lines = new ConcurrentHashMap<>();
   private long borrowedUntilMs;
+
+  /**
+   * The callers that have passed a full line: one for each list of holds. In the queue they would
+   * hide a deadlock from the leader.
+   */
+  private final Set<List<?>> extras = new HashSet<>();
 
   private record Line(Places turns, int callers) {
     /** Null once the last caller has left. */
@@ -45,7 +54,7 @@ final class Waiters {
    * Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock
    * is held.
    */
-  Reply run(Claim claim, long waitUntilMs, Threads.Blocking<Reply> acquire)
+  Reply run(Claim claim, String holds, long waitUntilMs, Threads.Blocking<Reply> acquire)
       throws InterruptedException {
     LockOptions options = claim.options();
     // The terms have the owner, so a nested acquire never queues behind callers that wait for its
@@ -61,14 +70,29 @@ final class Waiters {
             key, (any, old) -> old == null ? new Line(new Places(AT_NODES_MAX), 1) : old.plus(1));
     Places turns = Objects.requireNonNull(line).turns();
     boolean hasTurn = false;
+    boolean isExtra = false;
     try {
-      hasTurn = turns.take(() -> waitUntilMs);
+      hasTurn = turns.tryTake();
+      isExtra = !hasTurn && CallerHolds.hasFence(holds) && addExtra(key, holds);
+      if (!hasTurn && !isExtra) {
+        hasTurn = turns.take(() -> waitUntilMs);
+      }
       return acquire.run();
     } finally {
       if (hasTurn) {
         turns.add(1);
+      } else if (isExtra) {
+        removeExtra(key, holds);
       }
       lines.computeIfPresent(key, (any, old) -> old.plus(-1));
     }
+  }
+
+  private synchronized boolean addExtra(List<?> key, String holds) {
+    return extras.size() < EXTRAS_MAX && extras.add(List.of(key, holds));
+  }
+
+  private synchronized void removeExtra(List<?> key, String holds) {
+    extras.remove(List.of(key, holds));
   }
 }

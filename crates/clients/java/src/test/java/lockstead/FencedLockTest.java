@@ -50,6 +50,17 @@ class FencedLockTest extends ClusterTest {
   }
 
   @Test
+  void onlyItsThreadStatesTheHoldAndOnlyUntilTheUnlock() throws Exception {
+    FencedLock lock = client.reentrantLock(name);
+    lock.lock();
+    String fence = Long.toString(lock.fence());
+    assertTrue(List.of(CallerHolds.ofThisThread().split(",")).contains(fence));
+    assertFalse(Background.start(CallerHolds::ofThisThread).task().get().contains(fence));
+    lock.unlock();
+    assertFalse(CallerHolds.ofThisThread().contains(fence));
+  }
+
+  @Test
   void threadsExcludeEachOther() throws Exception {
     countUnderLock(Executors.newCachedThreadPool(), 12, 5);
   }

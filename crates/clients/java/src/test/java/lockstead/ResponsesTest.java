@@ -77,7 +77,7 @@ class ResponsesTest {
     server = new ServerSocket(0, 100, InetAddress.getByName("127.0.0.1"));
     Node node = Node.parse("https://127.0.0.1:" + server.getLocalPort()).orElseThrow();
     var route = Exchange.Route.toAnyCluster(node, (cluster, leader) -> true);
-    Request acquire = Request.acquire(Map.of("name", "a"), Request.Rank.ACQUIRE_IN_CROWD);
+    Request acquire = Request.acquire(Map.of("name", "a"), Request.Rank.ACQUIRE_IN_CROWD, "");
     Request renewal = Request.renew("b", "token", 0);
     Transport transport = new Transport(new Credentials(true, null, null, null), new Threads());
     try {
