@@ -69,11 +69,11 @@ export class Cluster {
   }
 
   /** Calls a node that runs, with a POST if there is a body. Only without TLS. */
-  async call(path, body) {
+  async call(path, body, headers) {
     const [id] = this.#running;
     const post = {
       method: "POST",
-      headers: { "content-type": "application/json" },
+      headers: { "content-type": "application/json", ...headers },
       body: JSON.stringify(body),
     };
     const response = await fetch(this.url(id) + path, body && post);
@@ -82,8 +82,11 @@ export class Cluster {
     return answer;
   }
 
-  acquire(name, fields) {
-    return this.call("/v1/locks/acquire", { name, ttl_ms: 600_000, ...fields });
+  /** `holds` is what the caller says that it holds, such as a fencing token. */
+  acquire(name, { holds, ...fields } = {}) {
+    const body = { name, ttl_ms: 600_000, ...fields };
+    const headers = holds && { "lockstead-holds": holds };
+    return this.call("/v1/locks/acquire", body, headers);
   }
 
   /** Begins a wait that lasts until the cluster stops. On a busy machine, that takes more than one request. */
@@ -93,11 +96,15 @@ export class Cluster {
     });
   }
 
-  /** Each program takes its lock, and then waits for that of the next. */
+  /** Each program takes its lock, and then waits for that of the next. It says so, unless it has its own `holds`. */
   async deadlock(programs) {
-    for (const [name, fields] of programs) await this.acquire(name, fields);
-    for (const [index, [, fields]] of programs.entries())
-      this.wait(programs[(index + 1) % programs.length][0], fields);
+    const locks = [];
+    for (const [name, fields] of programs)
+      locks.push(await this.acquire(name, fields));
+    for (const [index, [, fields]] of programs.entries()) {
+      const next = locks[(index + 1) % locks.length];
+      this.wait(next.name, { holds: locks[index].fence, ...fields });
+    }
   }
 
   release({ name, token }, fields) {

@@ -79,8 +79,8 @@ async function fill() {
   );
 
   await cluster.acquire("warehouse/Stock", by("web-9"));
-  await cluster.acquire("warehouse/Order", by("web-4"));
-  cluster.wait("warehouse/Stock", by("web-4"));
+  const { fence } = await cluster.acquire("warehouse/Order", by("web-4"));
+  cluster.wait("warehouse/Stock", { holds: fence, ...by("web-4") });
   for (const id of range(20)) cluster.wait("warehouse/Order", by(`shop-${id}`));
 }
 
@@ -104,7 +104,7 @@ test("trouble is on the first screen, and its cause is one click away", () =>
     const stuck = /Order.*in the end by web-9 \(pid 7\), .* warehouse\/Stock/;
     await assertOnFirstScreen(row(page, "Trouble", stuck));
     const step = "pay-b (pid 7) holds zones/b and waits for zones/c";
-    await assertOnFirstScreen(row(page, "Trouble", "Possible deadlock", step));
+    await assertOnFirstScreen(row(page, "Trouble", /Deadlock/, step));
     const order = /^zones\/[abc] zones\/sync zones\/bill( warehouse\/\w+){2}$/;
     assert.match((await names(page, "Trouble")).join(" "), order);
     assert.match(await page.getByRole("banner").innerText(), /prod-eu/);
@@ -116,7 +116,7 @@ test("trouble is on the first screen, and its cause is one click away", () =>
     await row(page, "Runs", "Failed", "cron-7", /:\d\d GMT\+9/).waitFor();
     assert.equal(await page.locator(".timeline rect.bad").count(), 1);
     await link(page, "Jobs (1 overdue, 1 failed)").waitFor();
-    await link(page, "Locks (1 possible deadlock)").waitFor();
+    await link(page, "Locks (1 deadlock)").waitFor();
     await assertAccessible(page);
 
     await link(page, "The lock's history").click();
