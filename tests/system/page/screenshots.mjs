@@ -36,7 +36,10 @@ const by = (host, program, labels) => ({
 
 await shoot("empty", "#/overview", "Nothing needs attention");
 await cluster.deadlock([
-  ["accounts/17", by("web-1", "billing.py", { pid: "311" })],
+  [
+    "accounts/17",
+    by("web-1", "python3", { program_script: "billing.py", pid: "311" }),
+  ],
   ["orders/4182", by("web-2", "checkout", { pid: "87" })],
 ]);
 await fillHistory();
