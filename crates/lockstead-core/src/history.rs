@@ -1,22 +1,23 @@
 //! The history of a node: past holds, within a budget of memory.
 //!
 //! Forgetting the oldest hold first would let a flood of one-time names, such as `orders/8812`, push out last night's
-//! deployment. So names are grouped by their *shape*, which is the name without its ids and numbers, and shapes are
-//! grouped into *families* by their first word. Room is made in the largest shape of the largest family.
+//! deployment. So names are grouped by their *shape*, which is the name without its ids and numbers. `groups.rs` picks
+//! the shape that has to make room.
 //!
 //! Invariants:
 //! 1. A shape has every hold of its names that ended after its `since`.
 //! 2. The entries of a shape are in the order of their positions.
 
+mod groups;
 mod search;
 mod stored;
 
-use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
+use self::groups::{Groups, ShapeKey};
 pub use self::search::{PastLock, Search};
 use crate::events::{Details, Ending, Position};
 use crate::name::LockKey;
@@ -25,11 +26,7 @@ use crate::units::WallTime;
 
 /// The default budget, in bytes.
 pub const HISTORY_BYTES_DEFAULT: u64 = 16 << 20;
-/// A word of this many bytes is an id, even without a digit.
-const ID_BYTES_MIN: usize = 20;
-/// A name that begins with a shorter word of letters, such as `db` or `feed`, does not begin with a hex number.
-const HEX_BYTES_MIN: usize = 8;
-/// The memory of a shape without its holds, and of a family of its own, in bytes.
+/// The memory of a shape without its holds, and of groups of its own, in bytes.
 const SHAPE_BYTES: usize = 1_024;
 
 /// A hold that has ended.
@@ -70,11 +67,10 @@ impl PastHold {
 /// The past holds of all locks.
 #[derive(Debug, Default)]
 pub struct History {
-    families: Groups<Groups<Shape>>,
+    shapes: BTreeMap<ShapeKey, Shape>,
+    groups: Groups,
     bytes: usize,
     bytes_max: usize,
-    /// How many holds were added in all. It orders groups by their last use.
-    added: u64,
     /// No end was missed since then.
     complete_since: WallTime,
     /// The latest end in the shapes that were forgotten whole.
@@ -130,9 +126,7 @@ impl History {
     pub fn add(&mut self, past: &PastHold) {
         let bytes = past.memory_bytes();
         for (place, lock) in (0..=u8::MAX).zip(past.hold.terms().locks()) {
-            let (family, shape) = group_of(lock.name());
-            self.added += 1;
-            let shape = self.families.grow(family, self.added).grow(shape, self.added);
+            let shape = self.shapes.entry(self.groups.grow(lock.name())).or_default();
             if shape.holds.is_empty() {
                 *shape = Shape { holds: VecDeque::with_capacity(1), since: self.forgotten_until };
                 self.bytes += SHAPE_BYTES;
@@ -145,21 +139,19 @@ impl History {
 
     /// The past holds of a lock, the latest end first, and the time after which none is missing.
     pub fn of<'a>(&'a self, lock: &'a LockKey) -> (impl Iterator<Item = &'a PastHold>, WallTime) {
-        let ((family, shape), hash) = (group_of(lock.name()), hash_of(lock.name()));
-        let shape = self.families.get(family).and_then(|shapes| shapes.get(shape));
+        let hash = hash_of(lock.name());
+        let shape = self.shapes.get(&ShapeKey::of(lock.name()));
         let since = shape.map_or(self.forgotten_until, |shape| shape.since).max(self.complete_since);
         let holds = shape.into_iter().flat_map(|shape| shape.holds.iter().rev());
         (holds.filter(move |entry| entry.hash == hash && entry.lock() == lock).map(|entry| &entry.past), since)
     }
 
-    fn shapes(&self) -> impl Iterator<Item = &Shape> {
-        self.families.all().flat_map(Groups::all)
-    }
-
     fn forget_one(&mut self) -> Option<()> {
-        let (oldest, was_last) = self.families.shrink_largest(|shapes| shapes.shrink_largest(Shape::forget_oldest))?;
+        let key = self.groups.shrink()?;
+        let (oldest, was_last) = self.shapes.get_mut(&key)?.forget_oldest()?;
         self.bytes -= oldest.memory_bytes();
         if was_last {
+            self.shapes.remove(&key);
             self.bytes -= SHAPE_BYTES;
             self.forgotten_until = self.forgotten_until.max(oldest.ended_at);
         }
@@ -179,94 +171,8 @@ impl Shape {
     }
 }
 
-/// The hashes of a name's family and shape. They may differ between versions, so they are never stored.
-fn group_of(name: &str) -> (u64, u64) {
-    let (mut words, mut hasher) = (plain_words(name), DefaultHasher::new());
-    words.next().hash(&mut hasher);
-    let family = hasher.finish();
-    words.for_each(|word| word.hash(&mut hasher));
-    (family, hasher.finish())
-}
-
-/// The family of all names with this prefix; `None` if the prefix ends before their first word does.
-fn family_of_prefix(prefix: &str) -> Option<u64> {
-    let (whole_words, _) = prefix.rsplit_once(is_separator)?;
-    plain_words(whole_words).next().map(|_| group_of(whole_words).0)
-}
-
-/// The words of a name that are no ids.
-fn plain_words(name: &str) -> impl Iterator<Item = &str> {
-    let is_id = |place: usize, word: &str| {
-        let may_be_hex = place > 0 || word.len() >= HEX_BYTES_MIN;
-        word.len() >= ID_BYTES_MIN
-            || word.bytes().any(|byte| byte.is_ascii_digit())
-            || may_be_hex && word.bytes().all(|byte| byte.is_ascii_hexdigit())
-    };
-    let words = name.split(is_separator).filter(|word| !word.is_empty()).enumerate();
-    words.filter(move |(place, word)| !is_id(*place, word)).map(|(_, word)| word)
-}
-
-fn is_separator(letter: char) -> bool {
-    letter.is_ascii() && !letter.is_ascii_alphanumeric()
-}
-
 fn hash_of(name: &str) -> u32 {
     let mut hasher = DefaultHasher::new();
     name.hash(&mut hasher);
     (hasher.finish() >> 32) as u32
-}
-
-/// Groups of holds, ordered by their size. A group without holds is not kept.
-#[derive(Debug, Default)]
-struct Groups<T> {
-    by_hash: HashMap<u64, (Rank, T)>,
-    by_rank: BTreeSet<(Rank, u64)>,
-}
-
-/// The highest rank gives way first: the most holds, and among equals the longest unused.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Rank {
-    holds: u64,
-    used: Reverse<u64>,
-}
-
-impl<T: Default> Groups<T> {
-    fn get(&self, hash: u64) -> Option<&T> {
-        self.by_hash.get(&hash).map(|(_, group)| group)
-    }
-
-    fn get_mut(&mut self, hash: u64) -> Option<&mut T> {
-        self.by_hash.get_mut(&hash).map(|(_, group)| group)
-    }
-
-    /// All groups, in no order.
-    fn all(&self) -> impl Iterator<Item = &T> {
-        self.by_hash.values().map(|(_, group)| group)
-    }
-
-    /// Counts one more hold in a group. The caller adds it.
-    fn grow(&mut self, hash: u64, used: u64) -> &mut T {
-        let (rank, group) = self.by_hash.entry(hash).or_default();
-        self.by_rank.remove(&(*rank, hash));
-        *rank = Rank { holds: rank.holds + 1, used: Reverse(used) };
-        self.by_rank.insert((*rank, hash));
-        group
-    }
-
-    /// Counts one hold less in the largest group. `take` takes it out.
-    fn shrink_largest<R>(&mut self, take: impl FnOnce(&mut T) -> Option<R>) -> Option<R> {
-        let (_, hash) = self.by_rank.pop_last()?;
-        let (rank, group) = self.by_hash.get_mut(&hash)?;
-        let taken = take(group);
-        rank.holds -= 1;
-        if rank.holds > 0 {
-            self.by_rank.insert((*rank, hash));
-        } else {
-            self.by_hash.remove(&hash);
-            if self.by_hash.len() < self.by_hash.capacity() / 4 {
-                self.by_hash.shrink_to_fit();
-            }
-        }
-        taken
-    }
 }

@@ -16,6 +16,7 @@ pub mod events;
 mod fence_lift;
 pub mod history;
 pub mod identity;
+mod ids;
 pub mod insight;
 pub mod jobs;
 pub mod keys;

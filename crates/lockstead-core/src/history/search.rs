@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{Groups, History, PastHold, Shape, family_of_prefix, group_of, hash_of};
+use super::groups::ShapeKey;
+use super::{History, PastHold, Shape, hash_of};
 use crate::events::{Position, Watched};
 use crate::name::LockKey;
 use crate::units::WallTime;
@@ -75,14 +76,8 @@ impl History {
     /// The shapes that may have the watched locks, and the time after which they miss no hold.
     fn shapes_of(&self, watched: &Watched) -> (Vec<&Shape>, WallTime) {
         let shapes: Vec<&Shape> = match watched {
-            Watched::Name(name) => {
-                let (family, shape) = group_of(name.as_str());
-                self.families.get(family).and_then(|shapes| shapes.get(shape)).into_iter().collect()
-            }
-            Watched::Prefix(prefix) => match family_of_prefix(prefix) {
-                Some(family) => self.families.get(family).into_iter().flat_map(Groups::all).collect(),
-                None => self.shapes().collect(),
-            },
+            Watched::Name(name) => self.shapes.get(&ShapeKey::of(name.as_str())).into_iter().collect(),
+            Watched::Prefix(prefix) => self.shapes.range(ShapeKey::range_of(prefix)).map(|(_, shape)| shape).collect(),
         };
         // A shape that was forgotten whole may have had such names.
         let is_known = matches!(watched, Watched::Name(_)) && !shapes.is_empty();

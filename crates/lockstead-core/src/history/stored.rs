@@ -5,7 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{History, PastHold, group_of};
+use super::groups::ShapeKey;
+use super::{History, PastHold};
 use crate::encoding;
 use crate::name::LockKey;
 use crate::units::WallTime;
@@ -52,8 +53,7 @@ impl History {
         own_holds.for_each(|past| union.add(past));
         union.forgotten_until = union.forgotten_until.max(own.forgotten_until).max(other.forgotten_until);
         for (lock, since) in own.shapes.into_iter().chain(other.shapes) {
-            let (family, shape) = group_of(lock.name());
-            let known = match union.families.get_mut(family).and_then(|shapes| shapes.get_mut(shape)) {
+            let known = match union.shapes.get_mut(&ShapeKey::of(lock.name())) {
                 Some(shape) => &mut shape.since,
                 None => &mut union.forgotten_until,
             };
@@ -63,7 +63,7 @@ impl History {
     }
 
     fn head(&self) -> Head {
-        let forgetful = self.shapes().filter(|shape| shape.since > WallTime(0));
+        let forgetful = self.shapes.values().filter(|shape| shape.since > WallTime(0));
         let named = forgetful.filter_map(|shape| Some((shape.holds.front()?.lock().clone(), shape.since)));
         let mut shapes: Vec<_> = named.collect();
         shapes.sort_unstable();
@@ -72,7 +72,7 @@ impl History {
 
     /// Each hold once, in the order of the log.
     fn in_order(&self) -> Vec<&PastHold> {
-        let mut all: Vec<_> = self.shapes().flat_map(|shape| &shape.holds).map(|entry| &entry.past).collect();
+        let mut all: Vec<_> = self.shapes.values().flat_map(|shape| &shape.holds).map(|entry| &entry.past).collect();
         all.sort_by_key(|past| past.position);
         all.dedup_by_key(|past| past.position);
         all

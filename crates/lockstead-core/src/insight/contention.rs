@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::survey::Survey;
 use super::tally::{Figures, Tally};
+use crate::ids::id_starts;
 use crate::keys::{Readable, Target};
 use crate::name::LockKey;
 use crate::record::{Hold, Mode};
@@ -26,6 +27,8 @@ const OPEN_BYTES_MAX: usize = 512 << 10;
 const CLOSED_BYTES_MAX: usize = 96 << 10;
 /// A name counts under this many of its prefixes, the shortest ones.
 const PREFIXES_MAX: usize = 3;
+/// It also counts under the prefixes before this many of its IDs.
+const ID_PREFIXES_MAX: usize = 2;
 /// This many of the present holds count, the oldest ones. Those of locks with waiters count too.
 const PRESENT_HOLDS_MAX: usize = 10_000;
 
@@ -91,7 +94,9 @@ pub struct Top {
 }
 
 impl Counted {
-    pub(crate) fn of_lock(lock: &LockKey, figures: Figures) -> Self {
+    /// Figures for one lock.
+    #[must_use]
+    pub fn of_lock(lock: &LockKey, figures: Figures) -> Self {
         Self { lock: lock.clone(), extent: Extent::default(), figures }
     }
 
@@ -114,7 +119,7 @@ impl Tallies {
         for lock in extent.terms(lock, Mode::Exclusive).granted_under(lock).locks() {
             self.locks.add(lock, lock.len_bytes(), *figures);
             // The locks are sorted, so those with the same prefix follow each other.
-            for length in lock.prefix_lengths().take(PREFIXES_MAX) {
+            for length in folder_lengths(lock).chain(id_prefix_lengths(lock)) {
                 if !before.starts_with(lock.text_until(length)) {
                     self.prefixes.add(lock, length, *figures);
                 }
@@ -183,8 +188,9 @@ impl Recent {
         let all = || self.minutes.iter().map(|minute| &**minute).chain([&lasting]);
         let locks = sums(all().map(|it| &it.locks), prefix, |name| readable.has(Target::Lock(name)));
         let mut prefixes = sums(all().map(|it| &it.prefixes), prefix, |name| readable.has(Target::Prefix(name)));
-        // A prefix says nothing new if a longer one has all its figures.
-        let repeated = prefixes.iter().flat_map(|(name, figures)| {
+        // A folder says nothing new if one inside it has all its figures.
+        let folders = prefixes.iter().filter(|(name, _)| folder_lengths(name).any(|it| it == name.len_bytes()));
+        let repeated = folders.flat_map(|(name, figures)| {
             let shorter = name.prefix_lengths().filter(|length| *length < name.len_bytes()).map(|it| name.until(it));
             shorter.filter(|shorter| prefixes.get(shorter) == Some(figures))
         });
@@ -195,6 +201,18 @@ impl Recent {
             all().any(|it| it.locks.is_lossy || it.prefixes.is_lossy) || self.holds.len() >= PRESENT_HOLDS_MAX;
         Top { since: self.since, is_approximate, locks: highest(locks, *count), prefixes: highest(prefixes, *count) }
     }
+}
+
+/// The lengths of a key's first prefixes that end with `/` or `:`.
+fn folder_lengths(lock: &LockKey) -> impl Iterator<Item = usize> {
+    lock.prefix_lengths().take(PREFIXES_MAX)
+}
+
+/// The lengths of its other prefixes that end before an ID, as `user-` does in `user-17`.
+fn id_prefix_lengths(lock: &LockKey) -> impl Iterator<Item = usize> {
+    let name_start = lock.len_bytes() - lock.name().len();
+    let lengths = id_starts(lock.name()).map(move |start| name_start + start);
+    lengths.filter(|length| folder_lengths(lock).all(|it| it != *length)).take(ID_PREFIXES_MAX)
 }
 
 fn sums<'a>(

@@ -46,6 +46,22 @@ fn names_add_up_under_their_prefixes_as_far_as_the_caller_may_read() {
 }
 
 #[test]
+fn names_add_up_before_their_ids_and_their_folders_stay() {
+    let mut contention = Contention::new(LocalTime(0));
+    let names = [
+        ("shop/user-17", 1),
+        ("shop/user-18", 2),
+        ("import_5b0c3f2a-9d18-4e6f-b7c0-5d21e8a94c63", 4),
+        ("import_deadbeef-abcd-4e6f-b7c0-5d21e8a94c63", 8),
+        ("s3.über.7", 16),
+        ("no-number", 32),
+    ];
+    contention.add(LocalTime(0), &names.map(|(name, ms)| held(name, ms)));
+    let expected = [("s3.über.", 16), ("import_", 12), ("shop/", 3), ("shop/user-", 3)];
+    assert_eq!(held_ms(&top(&mut contention, 0, &ask()).prefixes), expected);
+}
+
+#[test]
 fn a_window_has_whole_minutes_since_the_start_of_the_term() {
     let mut contention = Contention::new(LocalTime(500));
     for (minute, ms) in [(0, 1), (30, 2), (58, 4)] {
