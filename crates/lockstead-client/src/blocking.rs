@@ -45,6 +45,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::calls::run_job::{JobError, JobRun};
 use crate::calls::watch::WatchEvent;
+use crate::tokens::own_holds::blocking_within_hold;
 use crate::tokens::standing::LostReason;
 use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, Unconfirmed};
 use crate::types::not_acquired::NotAcquired;
@@ -308,7 +309,7 @@ impl Lock {
     /// [`JobError`].
     pub fn run_job<T, E>(&self, work: impl FnOnce(JobRun) -> Result<T, E>) -> Result<T, JobError<E>> {
         let running = self.runtime.block_on(self.lock.start_job())?;
-        let result = work(running.run());
+        let result = blocking_within_hold(running.run().fence, || work(running.run()));
         self.runtime.block_on(running.end(result))
     }
 

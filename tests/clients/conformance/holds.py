@@ -8,7 +8,7 @@ from tests.clients.conformance.answers import ACQUIRE
 from tests.clients.conformance.hosts import CROWD, WAITERS_MAX, queue_length, with_a_crowd
 from tests.clients.conformance.overload import BURSTING, needs_many_callers
 from tests.clients.conformance.owners import MINE, needs_two_calls_at_once, note_the_next_grant
-from tests.clients.conformance.registry import case, needs_a_lasting_client
+from tests.clients.conformance.registry import case, needs_a_lasting_client, not_for
 from tests.clients.conformance.setting import Setting
 from tests.support.driver import Driver
 from tests.support.expect import between, eventually, expect, one_of
@@ -16,6 +16,8 @@ from tests.support.link import Link
 
 FENCES_MAX = 32
 SHARED = {"shared": True}
+
+needs_blocks = not_for("java", because="its only block is reentrantLock, which its own tests cover")
 
 
 def last_list(link: Link) -> dict[str, str]:
@@ -31,6 +33,7 @@ def list_of_a_wait(t: Setting, link: Link, client: Driver) -> dict[str, str]:
 
 @case
 @needs_a_lasting_client
+@needs_blocks
 def a_waiter_states_the_hold_of_its_block_until_that_ends(t: Setting) -> None:
     link = t.link()
     client = t.client(link.url)
@@ -43,6 +46,7 @@ def a_waiter_states_the_hold_of_its_block_until_that_ends(t: Setting) -> None:
 @case
 @needs_a_lasting_client
 @needs_two_calls_at_once
+@needs_blocks
 def a_waiter_does_not_state_the_block_of_another_caller(t: Setting) -> None:
     link = t.link()
     client = t.client(link.url)

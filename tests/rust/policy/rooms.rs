@@ -159,7 +159,8 @@ fn each_static_of_the_client_has_a_value_for_each_process() {
     let simulated = files(CLIENT).into_iter().filter(|(name, _)| !name.starts_with("host/") && name != "blocking.rs");
     for (name, text) in simulated {
         for (number, line) in code_lines(&text).filter(|(_, line)| line.split(' ').any(|word| word == "static")) {
-            assert!(line.contains(": PerProcess<"), "{name}:{number}");
+            let is_task_local = !line.contains('=');
+            assert!(line.contains(": PerProcess<") || is_task_local, "{name}:{number}");
         }
     }
 }

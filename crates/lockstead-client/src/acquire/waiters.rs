@@ -1,10 +1,12 @@
 //! The bound on the callers with the same request that wait at the nodes, where each needs a connection. Further callers
 //! queue here, in order.
 //!
+//! A caller that holds a lock passes a full line, because the leader could not see its deadlock otherwise.
+//!
 //! Those at the nodes may stall, because their futures are not polled any more. The nodes forget them then, so the queued
 //! callers must not wait for them either.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -14,11 +16,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use crate::host::platform::has_few_descriptors_left;
+use crate::tokens::own_holds::OwnHolds;
 use crate::tries::series::SILENCE;
 use crate::types::request::Acquire;
 use crate::types::terms::AcquireTerms;
 
 const AT_NODES_MAX: usize = 128;
+/// The most callers that have passed a line, over all lines.
+const PASSED_MAX: usize = 128;
 /// A caller that runs sends its next request within this time after the end of its poll, even if no node answers.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 
@@ -26,6 +31,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 #[derive(Default)]
 pub(crate) struct Waiters {
     lines: Mutex<HashMap<Key, Line>>,
+    /// Only one caller passes a line with the same holds.
+    passed: Mutex<HashSet<(Key, OwnHolds)>>,
     /// When a waiter borrowed a connection that it has not given back yet.
     borrowed_at: Mutex<Option<Instant>>,
 }
@@ -56,16 +63,28 @@ pub(crate) struct Waiter<'a> {
     waiters: &'a Waiters,
     key: Key,
     turn: Option<OwnedSemaphorePermit>,
+    passed_with: Option<OwnHolds>,
     is_borrowing: AtomicBool,
 }
 
 impl Waiters {
     /// Returns at the caller's turn, or else at the end of its wait: only a node can say that the lock is held.
-    pub(crate) async fn until_turn(&self, request: &Acquire, terms: &AcquireTerms) -> Waiter<'_> {
+    pub(crate) async fn until_turn(
+        &self,
+        request: &Acquire,
+        terms: &AcquireTerms,
+        holds: Option<&OwnHolds>,
+    ) -> Waiter<'_> {
         let wait_end = request.wait.length().and_then(|length| Instant::now().checked_add(length));
         let key = Key::of(request, terms);
-        let mut turn = pin!(self.join(&key).acquire_owned());
-        let mut waiter = Waiter { waiters: self, key, turn: None, is_borrowing: false.into() };
+        let turns = self.join(&key);
+        let turn = Arc::clone(&turns).try_acquire_owned().ok();
+        let passed_with = holds.filter(|holds| turn.is_none() && self.pass(&key, holds)).cloned();
+        let mut waiter = Waiter { waiters: self, key, turn, passed_with, is_borrowing: false.into() };
+        if waiter.turn.is_some() || waiter.passed_with.is_some() {
+            return waiter;
+        }
+        let mut turn = pin!(turns.acquire_owned());
         loop {
             let stalls_at = self.lines()[&waiter.key].stalls_at;
             let leave_at = wait_end.map_or(stalls_at, |wait_end| wait_end.min(stalls_at));
@@ -75,6 +94,11 @@ impl Waiters {
                 return waiter;
             }
         }
+    }
+
+    fn pass(&self, key: &Key, holds: &OwnHolds) -> bool {
+        let mut passed = self.passed.lock().unwrap_or_else(PoisonError::into_inner);
+        holds.has_fence() && passed.len() < PASSED_MAX && passed.insert((key.clone(), holds.clone()))
     }
 
     fn join(&self, key: &Key) -> Arc<Semaphore> {
@@ -135,6 +159,9 @@ impl Waiter<'_> {
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
+        if let Some(holds) = self.passed_with.take() {
+            self.waiters.passed.lock().unwrap_or_else(PoisonError::into_inner).remove(&(self.key.clone(), holds));
+        }
         let mut lines = self.waiters.lines();
         if let Some(line) = lines.get_mut(&self.key) {
             line.callers -= 1;
@@ -173,10 +200,10 @@ mod tests {
         let waiters = Waiters::default();
         let request = Acquire { name: "a".into(), wait: Wait::Forever, ..Acquire::default() };
         let terms = AcquireTerms::default();
-        let stalled = join_all((0..AT_NODES_MAX).map(|_| waiters.until_turn(&request, &terms))).await;
+        let stalled = join_all((0..AT_NODES_MAX).map(|_| waiters.until_turn(&request, &terms, None))).await;
         stalled[0].note_request(POLL_MAX);
         let start = Instant::now();
-        waiters.until_turn(&request, &terms).await;
+        waiters.until_turn(&request, &terms, None).await;
         assert_eq!(start.elapsed().as_secs(), 15);
         drop(stalled);
         assert!(waiters.lines().is_empty());

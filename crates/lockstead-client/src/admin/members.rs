@@ -70,7 +70,7 @@ fn call(MemberRequest { change, if_match, force, .. }: &MemberRequest, wait: Dur
         }
     };
     let if_match = if_match.map(|membership| format!("\"{membership}\""));
-    Call { method, path: path.into(), body, if_match, check: is_json::<MemberAnswer> }
+    Call { method, path: path.into(), body, if_match, holds: None, check: is_json::<MemberAnswer> }
 }
 
 fn json(body: &impl Serialize) -> Bytes {

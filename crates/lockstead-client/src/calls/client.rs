@@ -24,6 +24,7 @@ use crate::http::credentials::Credentials;
 use crate::http::exchange::{Call, Connection, SendError, Sending};
 use crate::http::protocol::Protocol;
 use crate::tokens::late_releases::Note;
+use crate::tokens::own_holds::OwnHolds;
 use crate::tokens::process::Freeing;
 use crate::tokens::release::release_with;
 use crate::tokens::renew::renew_by;
@@ -155,7 +156,8 @@ impl Client {
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
         terms.check(request)?;
-        self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Caller, given_up).await
+        let holds = OwnHolds::of_bare_token(request);
+        self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Caller, holds, given_up).await
     }
 
     /// Ends a hold. If another try may have done so, "not holder" counts as released. Guards of this process that have the

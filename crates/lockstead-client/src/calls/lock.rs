@@ -16,7 +16,8 @@ use crate::calls::client::Client;
 use crate::calls::files;
 use crate::guards::guard::Guard;
 use crate::host::process::this_program;
-use crate::tokens::process::{Caller, GuardRequest, Repeatable, is_in_its_own_way};
+use crate::tokens::own_holds::{OwnHolds, within_hold};
+use crate::tokens::process::{Caller, GuardRequest, Repeatable, User, is_in_its_own_way};
 use crate::tokens::standing::Ended;
 use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
 use crate::types::not_acquired::NotAcquired;
@@ -42,6 +43,13 @@ pub struct Lock {
     terms: AcquireTerms,
     /// For how long the lock will be kept after its work.
     keep: Option<Duration>,
+}
+
+/// The facts about an acquire that must be read in its caller's task.
+struct Origin {
+    caller: Caller,
+    user: User,
+    holds: Option<OwnHolds>,
 }
 
 impl Client {
@@ -224,11 +232,11 @@ impl Lock {
         }
         self.check_not_pool("run can't tell the work which lock of a pool it has: use acquire")
             .map_err(AcquireError::from)?;
-        let guard = self.acquire().await?;
+        let guard = self.acquire_for_user(User::Closure).await.map_err(AcquireError::from)?;
         let done = tokio::select! {
             biased;
             () = guard.lost() => return Err(RunError::Lost),
-            done = work(guard.fence()) => done,
+            done = within_hold(guard.fence(), work(guard.fence())) => done,
         };
         let was_held = guard.is_held();
         if let Some(length) = self.keep.filter(|_| was_held) {
@@ -248,15 +256,20 @@ impl Lock {
     /// # Errors
     /// [`NotAcquired`].
     pub async fn acquire_explained(&self) -> Result<Guard, NotAcquired> {
+        self.acquire_for_user(User::Caller).await
+    }
+
+    pub(crate) async fn acquire_for_user(&self, user: User) -> Result<Guard, NotAcquired> {
+        let origin = self.origin(user);
         if self.request.request_id.is_some() {
             // In a task, the guard of a dropped call could release the token under the next call with this id.
-            return self.acquire_explained_unless(pending()).await?.ok_or_else(|| CallError::shut_down().into());
+            return self.acquire_for(origin, pending()).await?.ok_or_else(|| CallError::shut_down().into());
         }
         let (mut sender, answer) = oneshot::channel();
-        let (lock, caller) = (self.clone(), Caller::current());
+        let lock = self.clone();
         // Boxed, because a task is an aligned allocation. glibc reuses large ones badly between the guards that stay.
         tokio::spawn(Box::pin(async move {
-            let acquired = lock.acquire_for(caller, sender.closed()).await;
+            let acquired = lock.acquire_for(origin, sender.closed()).await;
             // If nobody takes the guard, it is dropped and so released.
             let _nobody = sender.send(acquired);
         }));
@@ -272,12 +285,16 @@ impl Lock {
         &self,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Guard>, NotAcquired> {
-        self.acquire_for(Caller::current(), given_up).await
+        self.acquire_for(self.origin(User::Caller), given_up).await
+    }
+
+    fn origin(&self, user: User) -> Origin {
+        Origin { caller: Caller::current(), user, holds: OwnHolds::of_guard(&self.request) }
     }
 
     async fn acquire_for(
         &self,
-        caller: Caller,
+        Origin { caller, user, holds }: Origin,
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Guard>, NotAcquired> {
         let repeatable = Repeatable::of(&self.request, &self.terms);
@@ -287,6 +304,7 @@ impl Lock {
             names: self.names(),
             share: self.terms.share(),
             caller,
+            user,
             repeatable,
         };
         self.warn_if_it_waits_for_itself(&acquire);
@@ -314,7 +332,8 @@ impl Lock {
             () = &mut given_up => return Ok(None),
         };
         let terms = AcquireTerms { schedule: self.terms.schedule.settled()?, ..self.terms.clone() };
-        let reply = self.client.shared.acquires.acquire_or_withdraw(&request, &terms, Taker::Guard, given_up).await?;
+        let reply =
+            self.client.shared.acquires.acquire_or_withdraw(&request, &terms, Taker::Guard, holds, given_up).await?;
         let Some(reply) = reply else { return Ok(None) };
         let granted = reply.granted(&request).inspect_err(|refused| {
             if let Some(Ok(refusal)) =

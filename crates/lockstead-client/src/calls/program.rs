@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 
 use crate::acquire::call::Taker;
 use crate::calls::client::Client;
+use crate::tokens::own_holds::OwnHolds;
 use crate::tries::json::{plan, post, read, refused};
 use crate::types::error::CallError;
 use crate::types::outcome::{AcquireOutcome, Reply};
@@ -22,7 +23,8 @@ impl Client {
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
         terms.check(request)?;
-        self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Command, given_up).await
+        let holds = OwnHolds::of_bare_token(request);
+        self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Command, holds, given_up).await
     }
 
     /// Posts a change that is safe to repeat.

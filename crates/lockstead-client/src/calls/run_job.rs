@@ -6,6 +6,8 @@ use lockstead_api::JobResult;
 
 use crate::calls::lock::Lock;
 use crate::guards::guard::Guard;
+use crate::tokens::own_holds::within_hold;
+use crate::tokens::process::User;
 use crate::types::error::{CallError, Unconfirmed};
 use crate::types::not_acquired::NotAcquired;
 
@@ -59,7 +61,7 @@ impl Lock {
         let result = tokio::select! {
             biased;
             () = running.lost() => return Err(JobError::Lost),
-            result = work(running.run) => result,
+            result = within_hold(running.run.fence, work(running.run)) => result,
         };
         running.end(result).await
     }
@@ -69,7 +71,7 @@ impl Lock {
         if !self.is_scheduled() {
             return Err(no_schedule().into());
         }
-        let guard = self.acquire_explained().await?;
+        let guard = self.acquire_for_user(User::Closure).await?;
         let run = JobRun { fence: guard.fence(), period: guard.period().ok_or_else(no_schedule)? };
         Ok(Running { guard: Some(guard), run })
     }

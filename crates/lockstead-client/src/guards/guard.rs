@@ -14,7 +14,8 @@ use tokio::task::JoinHandle;
 use crate::acquire::chores::Chores;
 use crate::guards::hold::{End, Hold, Turns};
 use crate::guards::renewer::{Renewers, Renewing};
-use crate::tokens::process::{GuardRequest, RegisteredGuard, Registration, Repeatable};
+use crate::tokens::own_holds::Loose;
+use crate::tokens::process::{GuardRequest, RegisteredGuard, Registration, Repeatable, User};
 use crate::tokens::standing::{LostReason, Standing};
 use crate::types::error::{CallError, ReleaseError, Unconfirmed};
 use crate::types::lease::Lease;
@@ -38,6 +39,7 @@ pub struct Guard {
     fence: u64,
     /// It comes before `keeper`, so that a guard that is dropped no longer counts when its lock is released.
     registration: Registration,
+    _loose: Option<Loose>,
     period: Option<SystemTime>,
     /// Why the lock can't be kept after its work, if it is not exclusive or has a schedule.
     keep_refusal: Option<Box<CallError>>,
@@ -74,6 +76,7 @@ impl Guard {
         (request, terms): (&Acquire, &AcquireTerms),
         period: Option<SystemTime>,
     ) -> Self {
+        let loose = (acquire.user == User::Caller).then(|| Loose::new(acquire.caller, granted.answer.fence.0));
         let shared = acquire.repeatable.as_ref().map(Repeatable::begin_use);
         let standing = Standing::new(granted.lease, Arc::clone(&acquire.nodes.router));
         let token = shared.is_some().then(|| granted.answer.token.into());
@@ -81,7 +84,7 @@ impl Guard {
         let hold = Hold::new(Arc::clone(&registration.guard), Arc::clone(&guards.turns), request, granted, period);
         let keeper = Keeper::Cluster(Renewing::begin(&guards.renewers, hold, shared));
         let keep_refusal = terms.check_keep().err().map(Box::new);
-        Self { fence: granted.answer.fence.0, registration, period, keep_refusal, keeper }
+        Self { fence: granted.answer.fence.0, registration, _loose: loose, period, keep_refusal, keeper }
     }
 
     /// Holds a lock in a file. The kernel does it, so there is nothing to renew.
@@ -101,7 +104,7 @@ impl Guard {
                 Ok(End::Release(_)) | Err(_) => released,
             }
         });
-        Self { fence, registration, period: None, keep_refusal: None, keeper: Keeper::File(end, task) }
+        Self { fence, registration, _loose: None, period: None, keep_refusal: None, keeper: Keeper::File(end, task) }
     }
 
     /// The number to send with every write to what the lock protects. It rises with each grant, and stays through

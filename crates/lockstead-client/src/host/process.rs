@@ -19,3 +19,9 @@ pub(crate) fn this_program() -> BTreeMap<String, String> {
     ];
     known.map(|(key, value)| (key.to_owned(), value)).into()
 }
+
+/// The fences of the holds of each `lockstead exec` around this process.
+pub(crate) fn enclosing_fences() -> Vec<u64> {
+    let mark = env::var("LOCKSTEAD_EXEC").unwrap_or_default();
+    mark.split(' ').filter_map(|word| word.split_once(':')?.1.parse().ok()).filter(|fence| *fence > 0).collect()
+}

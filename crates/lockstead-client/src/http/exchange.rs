@@ -51,6 +51,8 @@ pub(crate) struct Call {
     pub(crate) body: Bytes,
     /// The header `if-match`.
     pub(crate) if_match: Option<String>,
+    /// The header `lockstead-holds`.
+    pub(crate) holds: Option<Arc<str>>,
     /// Whether the body of a 200 is an answer to this call.
     pub(crate) check: fn(&Bytes) -> bool,
 }
@@ -58,7 +60,14 @@ pub(crate) struct Call {
 impl Call {
     /// A GET whose answer may have any body.
     pub(crate) fn get_any(path: impl Into<Cow<'static, str>>) -> Self {
-        Self { method: Method::GET, path: path.into(), body: Bytes::new(), if_match: None, check: |_| true }
+        Self {
+            method: Method::GET,
+            path: path.into(),
+            body: Bytes::new(),
+            if_match: None,
+            holds: None,
+            check: |_| true,
+        }
     }
 }
 
@@ -363,6 +372,9 @@ fn request(
     }
     if let Some(tag) = &call.if_match {
         builder = builder.header(IF_MATCH, tag);
+    }
+    if let Some(holds) = &call.holds {
+        builder = builder.header("lockstead-holds", &**holds);
     }
     builder
         .method(call.method.clone())

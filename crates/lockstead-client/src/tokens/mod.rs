@@ -4,6 +4,7 @@
 //! releases without an answer.
 
 pub(crate) mod late_releases;
+pub(crate) mod own_holds;
 pub(crate) mod process;
 pub(crate) mod release;
 pub(crate) mod renew;

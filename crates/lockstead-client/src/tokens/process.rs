@@ -69,10 +69,18 @@ struct Calls {
 }
 
 /// The task that takes a lock, or its thread if it is in no task.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Caller {
     Task(task::Id),
     Thread(ThreadId),
+}
+
+/// Who gets a guard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum User {
+    Caller,
+    /// A call that runs a closure under the lock.
+    Closure,
 }
 
 /// An acquire for a guard.
@@ -84,6 +92,7 @@ pub(crate) struct GuardRequest {
     pub(crate) names: Vec<String>,
     pub(crate) share: Share,
     pub(crate) caller: Caller,
+    pub(crate) user: User,
     pub(crate) repeatable: Option<Repeatable>,
 }
 

@@ -63,12 +63,26 @@ pub(crate) fn plan(call: &Call) -> Plan {
 
 /// Asks for an answer of type `T`.
 pub(crate) fn get<T: DeserializeOwned>(path: String) -> Call {
-    Call { method: Method::GET, path: path.into(), body: Bytes::new(), if_match: None, check: is_json::<T> }
+    Call {
+        method: Method::GET,
+        path: path.into(),
+        body: Bytes::new(),
+        if_match: None,
+        holds: None,
+        check: is_json::<T>,
+    }
 }
 
 pub(crate) fn post<T: DeserializeOwned>(path: &'static str, body: &impl Serialize) -> Call {
     let body = serde_json::to_vec(body).unwrap_or_default();
-    Call { method: Method::POST, path: path.into(), body: body.into(), if_match: None, check: is_json::<T> }
+    Call {
+        method: Method::POST,
+        path: path.into(),
+        body: body.into(),
+        if_match: None,
+        holds: None,
+        check: is_json::<T>,
+    }
 }
 
 /// Escapes a value for a query.

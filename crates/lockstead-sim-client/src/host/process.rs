@@ -83,3 +83,7 @@ pub(super) fn machine() -> Arc<dyn Machine> {
 pub(crate) fn this_program() -> BTreeMap<String, String> {
     BTreeMap::new()
 }
+
+pub(crate) fn enclosing_fences() -> Vec<u64> {
+    Vec::new()
+}
