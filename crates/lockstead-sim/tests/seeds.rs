@@ -44,6 +44,7 @@ fn the_same_seed_gives_the_same_trace_beside_other_runs_and_in_another_process()
     assert!(beside.join().unwrap() == report.trace, "two runs in one process differ");
     let trace: Vec<_> = report.trace.iter().map(ToString::to_string).collect();
     assert!(trace.len() > 1_000 && trace.iter().any(|line| line.contains("fault: ")), "{trace:#?}");
+    assert!(report.plan.contains(" programs"), "the real client must replay too");
     let (code, printed) = simulator(&["--seed", "8", "--trace"]);
     assert_eq!(code, Some(0));
     let printed: Vec<_> = printed.lines().skip(report.plan.lines().count()).collect();

@@ -126,7 +126,7 @@ impl Caller {
         lock(&format!("{LOCK_PREFIX}private-{:x}", self.dice.within(0..=1 << 48)))
     }
 
-    pub(crate) fn private_order(&self, ttl_ms: u64, delay_ms: u64) -> Order {
+    fn private_order(&self, ttl_ms: u64, delay_ms: u64) -> Order {
         let request = Request { locks: vec![self.new_lock()], delay_ms, ..Request::default() };
         self.order(request, Intent { is_private: true, ..self.intent(ttl_ms) })
     }

@@ -14,6 +14,8 @@ use futures::future::join_all;
 use lockstead_core::{Break, Hold, Op};
 
 pub(crate) use self::caller::Caller;
+#[cfg(test)]
+pub(crate) use self::caller::Manner;
 use crate::faults::Damage;
 use crate::report::Topic;
 use crate::script::{GRANT_MS, until, within};

@@ -14,6 +14,7 @@ mod hung_followers;
 mod members;
 mod partitions;
 mod priorities;
+mod programs;
 mod quorum;
 mod requests;
 mod rollbacks;
