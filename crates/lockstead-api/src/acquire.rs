@@ -150,6 +150,7 @@ impl AcquireRequest {
             due: None,
             continued: self.continued,
             sequence: self.sequence,
+            holds: None,
         })
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use lockstead_core::insight::{Figures, Link, Top};
+use lockstead_core::insight::{Figures, Link, LinkExtra, Top};
 use lockstead_core::{Fence, LockKey};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -24,16 +24,25 @@ pub struct Blocker {
     pub held_ms: Option<u64>,
     /// The blocker's owner, if it named one.
     pub owner: Option<String>,
-    /// Its labels `host`, `pid` and `program`.
+    /// Its labels `host`, `pid`, `program` and `program_script`.
     pub metadata: BTreeMap<String, String>,
     /// The link is part of a cycle that lasts. The last link of the cycle waits for the first.
     pub possible_deadlock: bool,
+    /// No guess leads to this link, or closes its cycle. The first link is in the waiter's way in any case.
+    #[serde(default)]
+    pub certain: bool,
+    /// Set if no program uses the hold any more: `kept` after its work, or `broken` or `expired` during its cooldown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<String>,
+    /// On the last link: the paused lock that this blocker surely waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for_paused: Option<String>,
 }
 
 impl From<Link> for Blocker {
-    fn from(Link { lock, waiting_ms, hold, owner, labels, is_in_cycle }: Link) -> Self {
+    fn from(Link { lock, waiting_ms, hold, owner, labels, is_in_cycle, extras }: Link) -> Self {
         let (fence, held_ms) = hold.unzip();
-        Self {
+        let mut blocker = Self {
             name: lock.map(|lock| lock.name().to_owned()),
             waiting_ms,
             fence,
@@ -41,7 +50,20 @@ impl From<Link> for Blocker {
             owner: owner.map(|owner| owner.as_str().to_owned()),
             metadata: shown(&labels),
             possible_deadlock: is_in_cycle,
+            certain: false,
+            state: None,
+            waits_for_paused: None,
+        };
+        for extra in extras {
+            match extra {
+                LinkExtra::Certain => blocker.certain = true,
+                LinkExtra::Kept => blocker.state = Some("kept".to_owned()),
+                LinkExtra::Broken => blocker.state = Some("broken".to_owned()),
+                LinkExtra::Expired => blocker.state = Some("expired".to_owned()),
+                LinkExtra::WaitsForPaused(lock) => blocker.waits_for_paused = Some(lock.name().to_owned()),
+            }
         }
+        blocker
     }
 }
 
@@ -56,7 +78,7 @@ pub struct TopAnswer {
     pub approximate: bool,
     /// The `limit` highest locks by each of the four figures, those with the most time waited first.
     pub locks: Vec<TopRow>,
-    /// The same for the prefixes that end with `/` or `:`.
+    /// The same for the prefixes that end with `/` or `:`, or before an ID.
     pub prefixes: Vec<TopRow>,
     /// True if your key may read only some of the names that you asked for. The others are left out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -75,7 +97,7 @@ pub struct TopRow {
     pub held_ms: u64,
     /// How many holds that is.
     pub holds: u64,
-    /// Acquires that were refused because it was held.
+    /// Acquires that were refused because it was held, also those of Redis clients.
     pub refusals: u64,
     /// Holds that expired.
     pub expiries: u64,

@@ -235,6 +235,7 @@ fn a_full_acquire_is_read_field_by_field() {
         due: None,
         continued: false,
         sequence: None,
+        holds: None,
     };
     assert_eq!(parse_acquire(body, 1_000), Ok(expected));
 }

@@ -1,7 +1,10 @@
 //! What the arbiter is asked, and what it answers.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
+use crate::insight::CallerHolds;
 use crate::jobs::{Due, JobChange, JobRefusal, JobSetting, RunResult};
 use crate::keys::{Caller, Denied, KeyChange, KeyRefusal, Verb};
 use crate::level::Level;
@@ -149,6 +152,9 @@ pub struct Acquire {
     /// beside the request.
     #[serde(with = "unset")]
     pub sequence: Option<u64>,
+    /// What its caller holds, if the client says so. This decides nothing, so a frame for an older node leaves it out.
+    #[serde(skip)]
+    pub holds: Option<Arc<CallerHolds>>,
 }
 
 /// A field that takes no bytes, and so can be encoded only if it is not set.

@@ -11,7 +11,7 @@ use lockstead_api::{
     SnapshotAnswer, UnhealthyMember, UpgradeAnswer,
 };
 use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
-use lockstead_core::{Caller, ClusterId, Keys, Level, Op, Residue, Table, Waits, WallTime};
+use lockstead_core::{Caller, ClusterId, Keys, Level, LockKey, Op, Residue, Table, Waits, WallTime};
 use lockstead_raft::{
     Feed, LeaderView, LeaderWork, NotReady, Replica, Reply, ScriptCall, SnapshotError, SubmitError, Undelivered,
     wall_time,
@@ -118,6 +118,9 @@ pub trait Locks: Clone + Send + Sync + 'static {
     fn top(&self, _ask: TopAsk, _time_left: Duration) -> impl Future<Output = Result<Option<Top>, SubmitError>> + Send {
         async { Ok(None) }
     }
+
+    /// As [`Replica::count_refusal`].
+    fn count_refusal(&self, _lock: &LockKey) {}
 
     /// As [`Replica::offer_scripts`]. By default a node is alone.
     fn offer_scripts(&self, _cache: impl Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync + 'static) {}
@@ -311,6 +314,10 @@ impl Locks for Arc<Replica> {
 
     fn top(&self, ask: TopAsk, time_left: Duration) -> impl Future<Output = Result<Option<Top>, SubmitError>> + Send {
         Replica::top(self, ask, time_left)
+    }
+
+    fn count_refusal(&self, lock: &LockKey) {
+        Replica::count_refusal(self, lock);
     }
 
     fn offer_scripts(&self, cache: impl Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync + 'static) {

@@ -280,6 +280,7 @@ pub(super) fn acquire(name: &str) -> AcquireBuilder {
         due: None,
         continued: false,
         sequence: None,
+        holds: None,
     })
 }
 

@@ -394,10 +394,11 @@ impl Arbiter {
     pub fn survey(&self, table: &Table, now: LocalTime, wall: WallTime) -> Survey {
         let copy = |Waiter { position, by, acquire, requests, is_parked, .. }: &Waiter| Wait {
             acquire: acquire.clone(),
+            by: by.clone(),
             key: table.keys().judge(by, Verb::Read, Target::Lock(acquire.lock.name()), wall).ok().flatten(),
             waiting_ms: position.waiting_ms(now),
             uncounted_ms: requests.first().map_or(0, |first| now.ms_since(first.arrived)),
-            requests: requests.len() as u64,
+            requests: requests.len().max(1) as u64,
             is_standby: is_standby(&acquire.metadata),
             is_parked: *is_parked,
         };

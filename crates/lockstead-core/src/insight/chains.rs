@@ -1,27 +1,25 @@
-//! The wait-for graph: what blocks each waiter, and which waiters may be deadlocked.
+//! The wait-for graph: what blocks each waiter, and which waiters are deadlocked.
 //!
-//! A hold is *stuck* if its party has since begun a wait that is stuck. A wait is stuck if it has lasted, and does not fit
+//! A hold is *stuck* if it is tied to a wait that is stuck. A wait is stuck if it has lasted, and does not fit
 //! even once all holds and earlier waiters that are not stuck have gone. All waits that have lasted start as stuck, and are
 //! struck off until nothing changes. So a cycle through a semaphore or a pool is no deadlock while another holder can go on.
 //!
-//! The threads of a process are one party, so a cycle is only a possible deadlock. These rules keep busy services out:
-//! - A client's own holds never make it stuck alone. Its own permits count only after a long wait, since threads often share a
-//!   semaphore.
-//! - A hold counts only if it is older than the wait, as it is if one thread has both.
-//! - A client with several waits surely has threads, so its waits have to last much longer.
+//! This is done twice: with the ties that are known, which finds deadlocks, and with the guessed ones too, which finds possible
+//! deadlocks.
 //!
 //! Sources: Holt, "Some Deadlock Properties of Computer Systems" (1972), for the reduction of the graph.
 
 use hashbrown::HashMap;
 
-use super::party::Party;
-use super::survey::{Queue, Survey, Wait};
+use super::party::{Party, Proof, is_open_to_guesses};
+use super::survey::{Queue, Survey, Tie};
 use crate::shown::SHOWN_MAX;
 use crate::terms::Load;
+use crate::units::Fence;
 
-/// How long a client's only wait has to last before it can be stuck.
+/// How long a wait has to last before it can be stuck.
 const LASTING_MS: u64 = 5_000;
-/// The same for a client with several waits.
+/// A party with several waits surely has threads, so nothing is guessed about a wait before it has lasted this long.
 const LASTING_AMONG_SEVERAL_MS: u64 = 60_000;
 /// The ages of holds and of waits come from different clocks, and may be this far off.
 const AGE_SLACK_MS: u64 = 1_000;
@@ -47,6 +45,10 @@ pub(super) struct Step {
     pub(super) by: Blocker,
     /// The wait that keeps the blocker from going on.
     pub(super) next: Option<usize>,
+    /// No guess has led to `next`.
+    pub(super) is_known: bool,
+    /// The wait is stuck by the known ties alone.
+    is_surely_stuck: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -55,15 +57,13 @@ pub(super) enum Blocker {
     EarlierWait(usize),
 }
 
-/// The parties that wait, each under a number. Standbys belong to none.
+/// The blocker of a wait on one lock, and the tie by which a holder waits too.
+type Blocked = (Blocker, Option<Tie>);
+
 struct Graph<'a> {
     survey: &'a Survey,
-    /// The waits of each party, the oldest first.
-    parties: Vec<Vec<usize>>,
-    /// The client of each wait.
-    clients: Vec<Option<usize>>,
-    /// The client and the job of each hold.
-    holders: Vec<[Option<usize>; 2]>,
+    /// At most one guess of the leader for each hold, after the ties that waits have named.
+    ties: Vec<Tie>,
 }
 
 impl Chains {
@@ -71,122 +71,123 @@ impl Chains {
     #[must_use]
     pub fn new(survey: Survey) -> Self {
         let graph = Graph::new(&survey);
-        let stuck = graph.stuck_steps();
+        let known = graph.stuck_steps(Proof::Known);
+        let guessed = graph.stuck_steps(Proof::SameParty);
+        let stuck: Vec<_> = known.into_iter().zip(guessed).map(|(known, guessed)| known.or(guessed)).collect();
         let cycles = cycles_in(&stuck);
-        let steps = stuck.into_iter().enumerate().map(|(at, step)| step.or_else(|| graph.plain_step(at))).collect();
+        let ties = graph.best_ties(|_| true);
+        let steps =
+            stuck.into_iter().enumerate().map(|(at, step)| step.or_else(|| graph.plain_step(at, &ties))).collect();
         Self { survey, steps, cycles }
+    }
+
+    /// Whether a wait is on a cycle that rests on a guess. All steps of a cycle come from the same search.
+    pub(super) fn is_guessed_cycle(&self, wait: usize) -> bool {
+        self.cycles[wait].is_some() && self.steps[wait].is_some_and(|step| !step.is_surely_stuck)
     }
 }
 
 impl<'a> Graph<'a> {
     fn new(survey: &'a Survey) -> Self {
-        let (mut numbers, mut parties) = (HashMap::new(), Vec::<Vec<usize>>::new());
-        let mut join = |party: Party<'a>, at: usize| {
-            let number = *numbers.entry(party).or_insert(parties.len());
-            parties.resize(parties.len().max(number + 1), Vec::new());
-            parties[number].push(at);
-            number
-        };
-        let mut clients = vec![None; survey.waits.len()];
-        for (at, Wait { acquire, key, .. }) in survey.waits.iter().enumerate().filter(|(_, wait)| !wait.is_standby) {
-            clients[at] = Party::client(&acquire.metadata, acquire.owner.as_ref(), key.as_ref()).map(|it| join(it, at));
-            for job in Party::jobs(&acquire.metadata) {
-                join(job, at);
+        let mut waits_of_parties = HashMap::<Party<'_>, Vec<usize>>::new();
+        for (at, wait) in survey.waits.iter().enumerate() {
+            if !wait.is_standby
+                && is_open_to_guesses(&wait.acquire)
+                && let Some(party) = wait.party()
+            {
+                waits_of_parties.entry(party).or_default().push(at);
             }
         }
-        let holders = survey.holds.iter().map(|hold| {
-            let client = Party::client(&hold.metadata, hold.owner.as_ref(), hold.key.as_ref());
-            [client, Some(Party::Job(hold.fence))].map(|it| numbers.get(&it.filter(|_| hold.is_in_use())?).copied())
+        let guesses = survey.holds.iter().enumerate().filter(|(_, hold)| hold.is_in_use()).filter_map(|(at, hold)| {
+            let waits = waits_of_parties.get(&Party::of(&hold.metadata, hold.owner.as_ref(), hold.key.as_ref())?)?;
+            // If one thread has both, the hold is older than the wait. The waits are sorted by their age.
+            let later = waits.partition_point(|it| survey.waits[*it].waiting_ms > survey.held_ms(at) + AGE_SLACK_MS);
+            // A wait for the hold's own lock is usually that of another thread.
+            let is_rival =
+                |it: &usize| survey.waits[*it].acquire.lock == hold.lock && hold.terms().share.limit().is_some();
+            let wait = waits[later..].iter().copied().take(SHOWN_MAX).find(|it| !is_rival(it))?;
+            let may_be_one_thread = waits.len() == 1 || survey.waits[wait].waiting_ms >= LASTING_AMONG_SEVERAL_MS;
+            may_be_one_thread.then_some(Tie { fence: hold.fence, wait, proof: Proof::SameParty })
         });
-        Self { survey, parties, clients, holders: holders.collect() }
+        Self { survey, ties: survey.ties.iter().copied().chain(guesses).collect() }
     }
 
-    /// The step of each wait that is stuck. It leads to another such wait.
-    fn stuck_steps(&self) -> Vec<Option<Step>> {
-        let mut is_stuck: Vec<_> = (0..self.survey.waits.len()).map(|at| self.has_lasted(at)).collect();
-        let mut steps = Vec::new();
+    /// For each hold, the tie with the best proof among those that count.
+    fn best_ties(&self, counts: impl Fn(&Tie) -> bool) -> HashMap<Fence, Tie> {
+        let mut best = HashMap::new();
+        for tie in self.ties.iter().copied().filter(counts) {
+            let known = best.entry(tie.fence).or_insert(tie);
+            if tie.proof < known.proof {
+                *known = tie;
+            }
+        }
+        best
+    }
+
+    /// The step of each wait that is stuck, by the ties with this proof or a better one. It leads to another such wait.
+    fn stuck_steps(&self, weakest: Proof) -> Vec<Option<Step>> {
+        let waits = &self.survey.waits;
+        let mut is_stuck: Vec<_> = waits.iter().map(|wait| !wait.is_standby && wait.waiting_ms >= LASTING_MS).collect();
+        let mut steps: Vec<Option<Step>> = Vec::new();
         for _ in 0..PASSES_MAX {
-            let youngest = |waits: &Vec<usize>| waits.iter().copied().rfind(|at| is_stuck[*at]);
-            let youngest: Vec<_> = self.parties.iter().map(youngest).collect();
-            let stuck_by: Vec<_> = (0..self.holders.len()).map(|hold| self.wait_of(hold, |it| youngest[it])).collect();
-            let step = |at| self.step(at, |queue| self.stuck_in(queue, at, &stuck_by, &is_stuck));
+            let ties = self.best_ties(|tie| tie.proof <= weakest && is_stuck[tie.wait]);
+            let step = |at| self.step(at, |queue| self.stuck_in(queue, at, &ties, &is_stuck));
             steps = is_stuck.iter().enumerate().map(|(at, is_stuck)| is_stuck.then(|| step(at)).flatten()).collect();
             let still_stuck: Vec<_> = steps.iter().map(Option::is_some).collect();
             if std::mem::replace(&mut is_stuck, still_stuck) == is_stuck {
+                steps.iter_mut().flatten().for_each(|step| step.is_surely_stuck = weakest == Proof::Known);
                 break;
             }
         }
         steps
     }
 
-    fn has_lasted(&self, at: usize) -> bool {
-        let is_among_several = self.clients[at].is_some_and(|client| self.parties[client].len() > 1);
-        let wait = &self.survey.waits[at];
-        !wait.is_standby && wait.waiting_ms >= if is_among_several { LASTING_AMONG_SEVERAL_MS } else { LASTING_MS }
-    }
-
-    /// The wait that `choose` gives for a party of this hold, if it began after the grant.
-    fn wait_of(&self, hold: usize, choose: impl Fn(usize) -> Option<usize>) -> Option<usize> {
-        let is_later = |at: &usize| self.survey.waits[*at].waiting_ms <= self.survey.held_ms(hold) + AGE_SLACK_MS;
-        self.holders[hold].into_iter().filter_map(|party| choose(party?)).find(is_later)
-    }
-
     /// The step of a wait, if `blocked_in` finds a blocker on one of its locks or, for a pool, on all.
-    fn step(&self, at: usize, blocked_in: impl Fn(&Queue) -> Option<(Blocker, Option<usize>)>) -> Option<Step> {
+    fn step(&self, at: usize, blocked_in: impl Fn(&Queue) -> Option<Blocked>) -> Option<Step> {
         let terms = self.survey.waits[at].acquire.terms();
         let mut steps = terms.locks().map(|lock| {
             let queue = self.survey.queue_of[lock];
-            blocked_in(&self.survey.queues[queue]).map(|(by, next)| Step { queue, by, next })
+            let (by, tie) = blocked_in(&self.survey.queues[queue])?;
+            let next = match by {
+                Blocker::Hold(_) => tie.map(|tie| tie.wait),
+                Blocker::EarlierWait(earlier) => Some(earlier).filter(|it| !self.survey.waits[*it].is_standby),
+            };
+            let is_known = tie.is_none_or(|tie| tie.proof == Proof::Known);
+            Some(Step { queue, by, next, is_known, is_surely_stuck: false })
         });
         if terms.is_pool { steps.next()?.filter(|_| steps.all(|step| step.is_some())) } else { steps.flatten().next() }
     }
 
-    fn stuck_in(
-        &self,
-        queue: &Queue,
-        at: usize,
-        stuck_by: &[Option<usize>],
-        is_stuck: &[bool],
-    ) -> Option<(Blocker, Option<usize>)> {
+    fn stuck_in(&self, queue: &Queue, at: usize, ties: &HashMap<Fence, Tie>, is_stuck: &[bool]) -> Option<Blocked> {
         let share = self.survey.waits[at].acquire.terms().share;
-        let is_own = |client: Option<usize>| client.is_some() && client == self.clients[at];
-        let stuck_holds = |are_own: bool| {
-            queue
-                .holds
-                .clone()
-                .filter(move |hold| stuck_by[*hold].is_some() && is_own(self.holders[*hold][0]) == are_own)
-        };
-        let with = |load: Load, hold: usize| load.with(self.survey.holds[hold].terms().share);
-        let mut load = Load::from(share);
-        for hold in stuck_holds(false) {
-            load = with(load, hold);
-            if !load.fits() {
-                return Some((Blocker::Hold(hold), stuck_by[hold]));
-            }
+        let stuck_holds = || queue.holds.clone().filter_map(|it| Some((it, *ties.get(&self.survey.holds[it].fence)?)));
+        let load =
+            stuck_holds().fold(Load::from(share), |load, (it, _)| load.with(self.survey.holds[it].terms().share));
+        if !load.fits() {
+            // A guess that a caller waits for itself is not enough: it has probably handed that guard on.
+            let of_another = stuck_holds().find(|(_, tie)| tie.wait != at && !self.is_within_party(at, *tie));
+            let (hold, tie) = of_another.or_else(|| stuck_holds().find(|(_, tie)| tie.proof == Proof::Known))?;
+            return Some((Blocker::Hold(hold), Some(tie)));
         }
-        if self.survey.waits[at].waiting_ms >= LASTING_AMONG_SEVERAL_MS
-            && let Some(hold) = stuck_holds(false).next()
-            && !stuck_holds(true).fold(load, with).fits()
-        {
-            return Some((Blocker::Hold(hold), stuck_by[hold]));
-        }
-        // If the holds are in its way too, it may be another thread of a holder that is well.
-        let earlier = self.earlier_in_the_way(queue, at, load, |it| is_stuck[it] && !is_own(self.clients[it]));
-        earlier.filter(|_| queue.load.with(share).fits()).map(|earlier| (Blocker::EarlierWait(earlier), Some(earlier)))
+        // If a holder that is well is in its way too, the chain leads to that holder.
+        let earlier = self.earlier_in_the_way(queue, at, load, |it| is_stuck[it]);
+        earlier.filter(|_| queue.load.with(share).fits()).map(|earlier| (Blocker::EarlierWait(earlier), None))
     }
 
-    /// The step of a wait that is not stuck. It goes on only if the holder has one wait, since else it has threads.
-    fn plain_step(&self, at: usize) -> Option<Step> {
-        let only_wait = |party: usize| if let [only] = self.parties[party][..] { Some(only) } else { None };
+    /// Whether a guess of the leader leads from a wait to one of the same party. It can't tell that party's threads apart.
+    fn is_within_party(&self, at: usize, tie: Tie) -> bool {
+        tie.proof == Proof::SameParty && self.survey.waits[at].party() == self.survey.waits[tie.wait].party()
+    }
+
+    /// The step of a wait that is not stuck.
+    fn plain_step(&self, at: usize, ties: &HashMap<Fence, Tie>) -> Option<Step> {
         self.step(at, |queue| {
             let load = queue.load.with(self.survey.waits[at].acquire.terms().share);
             if load.fits() {
-                let earlier = self.earlier_in_the_way(queue, at, load, |_| true)?;
-                let next = Some(earlier).filter(|it| !self.survey.waits[*it].is_standby);
-                return Some((Blocker::EarlierWait(earlier), next));
+                return Some((Blocker::EarlierWait(self.earlier_in_the_way(queue, at, load, |_| true)?), None));
             }
             let oldest = queue.holds.clone().next()?;
-            Some((Blocker::Hold(oldest), self.wait_of(oldest, only_wait)))
+            Some((Blocker::Hold(oldest), ties.get(&self.survey.holds[oldest].fence).copied()))
         })
     }
 

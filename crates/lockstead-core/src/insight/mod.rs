@@ -2,7 +2,7 @@
 //!
 //! - `survey` is a copy of the waiters and of the holds in their way. The leader's task makes it, and the rest of the work
 //!   is done on another thread.
-//! - `party` says which holds and waits belong together, and `chains` finds who blocks whom.
+//! - `party` says which holds belong to a waiter's caller, and `chains` finds who blocks whom.
 //! - `queues` reports that to one caller.
 //! - `contention` adds up the waits, holds, refusals and expiries of the last hour, in the bounded memory of `tally`.
 
@@ -15,8 +15,8 @@ mod tally;
 
 pub use self::chains::Chains;
 pub use self::contention::{Contention, Counted, Recent, Top, TopAsk, WINDOW_MS_MAX};
-pub use self::party::is_standby;
-pub use self::queues::{Link, QueueReport, QueueSummary, QueuesAsk};
+pub use self::party::{CallerHolds, is_standby};
+pub use self::queues::{Link, LinkExtra, QueueReport, QueueSummary, QueuesAsk};
 pub use self::survey::Survey;
 pub(crate) use self::survey::Wait;
 pub use self::tally::Figures;

@@ -1,39 +1,89 @@
-//! The labels by which holds and waits are joined.
+//! The holds of a waiter's caller: those that it names, and the process by which further ones are guessed.
 //!
-//! Clients send their `host` and `pid`. The command line also sends
-//! `exec`: `PID:FENCE` for each `exec` around it and, from an `exec`, its own `PID`.
+//! Clients name them in a header. The command line also sends the label `exec`: `PID:FENCE` for each `exec` around it
+//! and, from an `exec`, its own `PID`.
+
+use serde::{Deserialize, Serialize};
 
 use crate::name::{KeyName, Metadata, OwnerName};
+use crate::request::Acquire;
 use crate::units::Fence;
 
 /// The most enclosing `exec`s of a waiter that count.
 const ENCLOSING_MAX: usize = 16;
+/// The limits of a header.
+const FENCES_MAX: usize = 32;
+const LIST_BYTES_MAX: usize = 1_024;
 
-/// Something that holds locks, and can't release them while it waits.
+/// The holds that can't end while a request waits, as its client names them. The default says that there are none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallerHolds {
+    named: Vec<(Fence, Proof)>,
+    /// The caller may have further holds of its process.
+    is_open: bool,
+}
+
+/// The reason to think that a hold belongs to a waiter's caller, the best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Proof {
+    Known,
+    GuessOfClient,
+    SameParty,
+}
+
+/// A process, as far as the leader can tell. It may have threads, and containers may share a host name and a pid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Party<'a> {
     /// The API key is part of it, so that two teams' containers with one host name stay apart.
     Process { key: Option<&'a KeyName>, host: &'a str, pid: &'a str },
     /// A client that names an owner but no process.
     Owner { key: Option<&'a KeyName>, owner: &'a OwnerName },
-    /// The command that runs under the hold with this fence.
-    Job(Fence),
+}
+
+impl CallerHolds {
+    /// Reads a list such as `17,42?,?`. Anything else, such as `none`, names no hold.
+    #[must_use]
+    pub fn parse(list: &[u8]) -> Self {
+        Self::try_parse(list).unwrap_or_default()
+    }
+
+    fn try_parse(list: &[u8]) -> Option<Self> {
+        let mut holds = Self::default();
+        let text = Some(list).filter(|list| list.len() <= LIST_BYTES_MAX).and_then(|list| str::from_utf8(list).ok())?;
+        for item in text.split(',').map(str::trim) {
+            match item.strip_suffix('?') {
+                Some("") => holds.is_open = true,
+                Some(fence) => holds.named.push((Fence(fence.parse().ok()?), Proof::GuessOfClient)),
+                None => holds.named.push((Fence(item.parse().ok()?), Proof::Known)),
+            }
+        }
+        (holds.named.len() <= FENCES_MAX).then_some(holds)
+    }
+}
+
+/// The holds that a request names, in its header or in its label `exec`.
+pub(super) fn named_holds(acquire: &Acquire) -> impl Iterator<Item = (Fence, Proof)> {
+    let words = acquire.metadata.get("exec").unwrap_or_default().split(' ').take(ENCLOSING_MAX);
+    let enclosing = words.filter_map(|word| Some((Fence(word.split_once(':')?.1.parse().ok()?), Proof::Known)));
+    enclosing.chain(acquire.holds.iter().flat_map(|holds| holds.named.iter().copied()))
+}
+
+/// Whether a request leaves it to the leader to guess holds. A first try without a wait doesn't: its next poll will say.
+pub(super) fn is_open_to_guesses(acquire: &Acquire) -> bool {
+    acquire.holds.as_ref().map_or(acquire.wait_ms > 0, |holds| holds.is_open)
 }
 
 impl<'a> Party<'a> {
-    /// The client of a hold or a wait, if it can be told from others.
-    pub(super) fn client(labels: &'a Metadata, owner: Option<&'a OwnerName>, key: Option<&'a KeyName>) -> Option<Self> {
-        let own_pid = labels.get("exec").and_then(|mark| mark.rsplit(' ').next()).filter(|word| !word.contains(':'));
-        match (labels.get("host"), own_pid.or_else(|| labels.get("pid"))) {
+    /// The party of a hold or a wait, if it can be told from others. An `exec` has none, because it takes only one hold.
+    pub(super) fn of(labels: &'a Metadata, owner: Option<&'a OwnerName>, key: Option<&'a KeyName>) -> Option<Self> {
+        let last_word = labels.get("exec").and_then(|mark| mark.rsplit(' ').next());
+        if last_word.is_some_and(|own_pid| own_pid.parse::<u32>().is_ok()) {
+            return None;
+        }
+        match (labels.get("host"), labels.get("pid")) {
             (Some(host), Some(pid)) => Some(Self::Process { key, host, pid }),
             _ => owner.map(|owner| Self::Owner { key, owner }),
         }
-    }
-
-    /// The jobs that a waiter is a part of.
-    pub(super) fn jobs(labels: &Metadata) -> impl Iterator<Item = Self> {
-        let words = labels.get("exec").unwrap_or_default().split(' ').take(ENCLOSING_MAX);
-        words.filter_map(|word| Some(Self::Job(Fence(word.split_once(':')?.1.parse().ok()?))))
     }
 }
 

@@ -10,6 +10,7 @@ use super::survey::Queue;
 use crate::arbiter::{WaitedFor, Waits};
 use crate::keys::{Readable, Target};
 use crate::name::{LockKey, Metadata, OwnerName};
+use crate::record::{Cooldown, Hold};
 use crate::units::Fence;
 
 /// The most links of one chain.
@@ -19,7 +20,7 @@ const CHAINS_BYTES_MAX: usize = 128 << 10;
 /// What a link takes beside its texts.
 const LINK_BYTES: usize = 160;
 /// The labels that a link shows.
-const LINK_LABELS: [&str; 3] = ["host", "pid", "program"];
+const LINK_LABELS: [&str; 4] = ["host", "pid", "program", "program_script"];
 
 /// A caller's question about the queues.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -75,6 +76,24 @@ pub struct Link {
     pub labels: Metadata,
     /// The link is part of a possible deadlock.
     pub is_in_cycle: bool,
+    /// The released bytes have no room for these, so a frame carries them beside the report.
+    #[serde(skip)]
+    pub extras: Vec<LinkExtra>,
+}
+
+/// A fact about a link, from level 5 on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LinkExtra {
+    /// No guess leads to the link, or closes its cycle.
+    Certain,
+    /// The blocker's work is done, and its lock is kept.
+    Kept,
+    /// The blocker's hold was broken, and cools down.
+    Broken,
+    /// The blocker's hold has expired, and cools down.
+    Expired,
+    /// The blocker surely waits for this lock, which is paused.
+    WaitsForPaused(LockKey),
 }
 
 /// A queue while the report is put together.
@@ -154,10 +173,19 @@ impl Chains {
     /// Follows the steps from a wait, until they end, come round, or leave what the caller may read.
     fn chain(&self, first: usize, may_read: &impl Fn(&LockKey) -> bool) -> Vec<Link> {
         let (mut chain, mut passed, mut cursor) = (Vec::new(), Vec::new(), Some(first));
+        let mut is_certain = true;
         while let Some(at) = cursor.filter(|at| !passed.contains(at) && chain.len() < LINKS_MAX) {
-            let Some(Step { queue, by, next }) = self.steps[at] else { break };
+            if let Some(paused) = self.survey.pause_of(at).filter(|_| at != first && self.cycles[at].is_none()) {
+                if is_certain {
+                    self.end_at_pause(&mut chain, at, Some(paused).filter(|it| may_read(it)));
+                }
+                break;
+            }
+            let Some(Step { queue, by, next, is_known, .. }) = self.steps[at] else { break };
             let (lock, waiting_ms) = (&self.survey.queues[queue].lock, self.survey.waits[at].waiting_ms);
-            let hidden = Link { waiting_ms, is_in_cycle: self.cycles[at].is_some(), ..Link::default() };
+            is_certain &= !self.is_guessed_cycle(at);
+            let extras = Vec::from_iter(is_certain.then_some(LinkExtra::Certain));
+            let mut hidden = Link { waiting_ms, is_in_cycle: self.cycles[at].is_some(), extras, ..Link::default() };
             if !may_read(lock) {
                 chain.push(hidden);
                 break;
@@ -165,6 +193,7 @@ impl Chains {
             let (hold, owner, labels) = match by {
                 Blocker::Hold(at) => {
                     let hold = &self.survey.holds[at];
+                    hidden.extras.extend(state_of(hold));
                     (Some((hold.fence, self.survey.held_ms(at))), &hold.owner, &hold.metadata)
                 }
                 Blocker::EarlierWait(at) => {
@@ -174,15 +203,37 @@ impl Chains {
             };
             // A chain that has entered a cycle from outside comes round to that holder through another waiter.
             if let Some(same) = chain.iter_mut().find(|link: &&mut Link| hold.is_some() && link.hold == hold) {
-                same.is_in_cycle |= hidden.is_in_cycle;
+                if hidden.is_in_cycle {
+                    same.is_in_cycle = true;
+                    same.extras = hidden.extras;
+                }
                 break;
             }
             let labels = labels.only(&LINK_LABELS);
             chain.push(Link { lock: Some(lock.clone()), hold, owner: owner.clone(), labels, ..hidden });
             passed.push(at);
             cursor = next;
+            is_certain &= is_known;
         }
         chain
+    }
+
+    /// Says that the last blocker of a chain waits for a paused lock. That is `None` if the caller may not read it.
+    fn end_at_pause(&self, chain: &mut Vec<Link>, wait: usize, paused: Option<&LockKey>) {
+        if let Some((last, paused)) = chain.last_mut().zip(paused) {
+            last.extras.push(LinkExtra::WaitsForPaused(paused.clone()));
+        } else {
+            let waiting_ms = self.survey.waits[wait].waiting_ms;
+            chain.push(Link { waiting_ms, extras: vec![LinkExtra::Certain], ..Link::default() });
+        }
+    }
+}
+
+fn state_of(hold: &Hold) -> Option<LinkExtra> {
+    match hold.cooldown.as_deref() {
+        Some(Cooldown::Broken(_)) => Some(LinkExtra::Broken),
+        Some(Cooldown::Expired) => Some(LinkExtra::Expired),
+        None => hold.done.then_some(LinkExtra::Kept),
     }
 }
 
@@ -201,7 +252,9 @@ impl Link {
             self.owner.as_ref().map(|owner| owner.as_str().len()),
             self.labels.len_bytes(),
         ];
-        LINK_BYTES + texts.into_iter().flatten().sum::<usize>()
+        let paused =
+            self.extras.iter().map(|it| if let LinkExtra::WaitsForPaused(lock) = it { lock.len_bytes() } else { 0 });
+        LINK_BYTES + texts.into_iter().flatten().chain(paused).sum::<usize>()
     }
 }
 

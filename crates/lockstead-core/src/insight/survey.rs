@@ -2,13 +2,15 @@
 
 use hashbrown::HashMap;
 
+use super::party::{Party, Proof, named_holds};
+use crate::keys::{Caller, Target, Verb};
 use crate::name::{KeyName, LockKey};
 use crate::record::Hold;
 use crate::request::Acquire;
 use crate::shown::SHOWN_MAX;
 use crate::table::{Holders, Table};
 use crate::terms::Load;
-use crate::units::WallTime;
+use crate::units::{Fence, WallTime};
 
 /// Once a survey has this many holds, it copies only the oldest of each further lock.
 const HOLDS_MAX: usize = 10_000;
@@ -22,18 +24,31 @@ pub struct Survey {
     /// For each lock its place in `queues`.
     pub(super) queue_of: HashMap<LockKey, usize>,
     pub(super) holds: Vec<Hold>,
+    /// The holds that waits have named, in the order of the waits.
+    pub(super) ties: Vec<Tie>,
     pub(super) now: WallTime,
+}
+
+/// A hold that belongs to the caller of a wait.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tie {
+    pub(super) fence: Fence,
+    /// A place in [`Survey::waits`].
+    pub(super) wait: usize,
+    pub(super) proof: Proof,
 }
 
 /// One waiter.
 #[derive(Debug)]
 pub(crate) struct Wait {
     pub(crate) acquire: Acquire,
+    pub(crate) by: Caller,
     pub(crate) key: Option<KeyName>,
     /// The whole wait, earlier requests included.
     pub(crate) waiting_ms: u64,
     /// The time that its present requests have waited.
     pub(crate) uncounted_ms: u64,
+    /// A waiter between two polls counts as one.
     pub(crate) requests: u64,
     pub(crate) is_standby: bool,
     /// It waits for a paused lock, and blocks nobody on its other locks.
@@ -50,6 +65,7 @@ pub(super) struct Queue {
     pub(super) load: Load,
     /// Its waiters in order, as places in [`Survey::waits`].
     pub(super) waits: Vec<usize>,
+    pub(super) is_paused: bool,
 }
 
 impl Survey {
@@ -62,13 +78,21 @@ impl Survey {
                     let most = if first < HOLDS_MAX { SHOWN_MAX } else { 1 };
                     holds.extend(holders.into_iter().flat_map(Holders::by_fence).take(most).cloned());
                     let load = holders.map_or(Load::NONE, Holders::load);
-                    queues.push(Queue { lock: lock.clone(), holds: first..holds.len(), load, waits: Vec::new() });
+                    let is_paused = table.notes().get(lock).is_some_and(|notes| notes.pause.is_some());
+                    queues.push(Queue {
+                        lock: lock.clone(),
+                        holds: first..holds.len(),
+                        load,
+                        waits: Vec::new(),
+                        is_paused,
+                    });
                     queues.len() - 1
                 });
                 queues[place].waits.push(at);
             }
         }
-        Self { waits, queues, queue_of, holds, now }
+        let ties = named_ties(&waits, &holds, table, now);
+        Self { waits, queues, queue_of, holds, ties, now }
     }
 
     /// How many waiters it has, each counted once per lock.
@@ -77,12 +101,40 @@ impl Survey {
         self.queues.iter().map(|queue| queue.waits.len()).sum()
     }
 
+    /// The paused lock that keeps a wait from its grant, whatever the holders do.
+    pub(super) fn pause_of(&self, wait: usize) -> Option<&LockKey> {
+        let terms = self.waits[wait].acquire.terms();
+        let is_paused = |lock: &&LockKey| self.queues[self.queue_of[*lock]].is_paused;
+        let has_other_way = terms.is_pool && !terms.locks().all(|lock| is_paused(&lock));
+        terms.locks().find(is_paused).filter(|_| !has_other_way)
+    }
+
     pub(super) fn held_ms(&self, hold: usize) -> u64 {
         self.now.0.saturating_sub(self.holds[hold].acquired_at.0)
     }
 }
 
+/// A caller can't have a hold that is over, or one that its API key could not have taken.
+fn named_ties(waits: &[Wait], holds: &[Hold], table: &Table, now: WallTime) -> Vec<Tie> {
+    let locks: HashMap<_, _> = holds.iter().filter(|it| it.is_in_use()).map(|it| (it.fence, &it.lock)).collect();
+    let mut ties = Vec::new();
+    for (at, wait) in waits.iter().enumerate().filter(|(_, wait)| !wait.is_standby) {
+        for (fence, proof) in named_holds(&wait.acquire) {
+            if let Some(lock) = locks.get(&fence)
+                && table.keys().judge(&wait.by, Verb::Acquire, Target::Lock(lock.name()), now).is_ok()
+            {
+                ties.push(Tie { fence, wait: at, proof });
+            }
+        }
+    }
+    ties
+}
+
 impl Wait {
+    pub(super) fn party(&self) -> Option<Party<'_>> {
+        Party::of(&self.acquire.metadata, self.acquire.owner.as_ref(), self.key.as_ref())
+    }
+
     /// The locks for which it counts as a waiter: of a pool, only the first.
     pub(super) fn counted_locks(&self) -> impl Iterator<Item = &LockKey> {
         self.acquire.terms().granted_under(&self.acquire.lock).locks()

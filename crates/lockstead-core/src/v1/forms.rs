@@ -105,6 +105,7 @@ impl<'a> TryFrom<&'a crate::Acquire> for Acquire<'a> {
             due,
             continued,
             sequence,
+            holds: _,
         } = value;
         require_default("mode", mode)?;
         require_default("extent", extent)?;
@@ -142,6 +143,7 @@ impl From<Acquire<'_>> for crate::Acquire {
             due: None,
             continued: false,
             sequence: None,
+            holds: None,
         }
     }
 }

@@ -63,6 +63,7 @@ fn acquire() -> Acquire {
         due: None,
         continued: false,
         sequence: None,
+        holds: None,
     }
 }
 

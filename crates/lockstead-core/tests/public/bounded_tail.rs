@@ -117,6 +117,7 @@ impl Log {
                 due: None,
                 continued: false,
                 sequence: None,
+                holds: None,
             })
         };
         let token = |lock: &LockKey| self.table.holds(lock).first().map(|hold| hold.token);

@@ -6,12 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_core::insight::{Chains, QueueReport, QueuesAsk, Top, TopAsk};
+use lockstead_core::LockKey;
+use lockstead_core::insight::{Chains, Counted, Figures, QueueReport, QueuesAsk, Top, TopAsk};
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep_until};
 
 use super::local::LocalLeader;
 use super::queue::Note;
+use crate::peer::PeerAnswer;
 
 /// A question about one lock is answered from a survey of at most this age.
 const LOCK_AGE_MAX: Duration = Duration::from_secs(1);
@@ -61,6 +63,14 @@ impl LocalLeader {
         };
         drop(latest);
         Some(chains.report(ask))
+    }
+
+    /// Adds refusals that a node has made itself to the figures.
+    pub(crate) async fn count_refusals(&self, counts: &[(LockKey, u64)]) -> PeerAnswer {
+        let Some(queue) = self.wait_for_queue().await else { return PeerAnswer::NotLeader };
+        let figures = |refusals: u64| Figures { refusals, ..Figures::default() };
+        queue.tell(Note::Count(counts.iter().map(|(lock, count)| Counted::of_lock(lock, figures(*count))).collect()));
+        PeerAnswer::Counted
     }
 
     /// Reports the highest figures; `None` if this node does not lead.

@@ -12,7 +12,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use lockstead_core::insight::{Recent, Survey};
+use lockstead_core::insight::{Counted, Recent, Survey};
 use lockstead_core::{Caller, GiveBack, LocalTime, LockKey, Op, Outcome, RequestNumber};
 use tokio::sync::{Notify, mpsc, oneshot};
 
@@ -62,6 +62,8 @@ pub(crate) enum Note {
     Restate,
     /// An operator says that all holders from before a restore are dead.
     EndHoldOff,
+    /// A node reports figures of its own.
+    Count(Vec<Counted>),
     /// A caller asks for a copy of the queues.
     Survey(oneshot::Sender<Survey>),
     /// A caller asks for a copy of the latest figures.

@@ -14,10 +14,11 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{MemberAnswer, MemberRefusal, MemberRequest};
-use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
+use lockstead_core::insight::{CallerHolds, Link, LinkExtra, QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{
     Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits, WallTime, v1,
 };
@@ -26,7 +27,7 @@ use serde::{Deserialize, Serialize};
 use super::hello::{Advertised, NodeCard};
 use crate::types::Member;
 
-/// A call from one node to another. All but `Lock`, `Lock2`, `Lock4` and `Locks` are safe to repeat.
+/// A call from one node to another. All but `Lock`, `Lock2`, `Lock4`, `Locks` and `Refusals` are safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
     /// Asks the leader to decide a client's request about a lock or a key. Made by [`PeerCall::decide`].
@@ -84,6 +85,10 @@ pub(crate) enum PeerCall {
     Top(TopAsk),
     /// Asks something of a node's cache of Redis scripts.
     Script(ScriptCall),
+    /// As `Queues`, from a node that knows the extras of links.
+    Chains(QueuesAsk),
+    /// Tells the leader how often this node has refused each lock to Redis clients.
+    Refusals(Vec<(LockKey, u64)>),
 }
 
 /// What one node asks of the script caches of the others.
@@ -98,12 +103,14 @@ pub enum ScriptCall {
 }
 
 /// A field of a request, from level 4 on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum OpExtra {
     /// The acquire is `continued`.
     Continued,
     /// The acquire has this sequence number.
     Sequence(u64),
+    /// The acquire's caller has these holds. Only a request that waits has this, and only from level 5 on.
+    Holds(CallerHolds),
 }
 
 impl OpExtra {
@@ -113,6 +120,7 @@ impl OpExtra {
         if let Op::Acquire(acquire) = &mut op {
             extras.extend(std::mem::take(&mut acquire.continued).then_some(Self::Continued));
             extras.extend(acquire.sequence.take().map(Self::Sequence));
+            extras.extend(acquire.holds.take().map(|holds| Self::Holds(Arc::unwrap_or_clone(holds))));
         }
         (op, extras)
     }
@@ -124,6 +132,7 @@ impl OpExtra {
                 match extra {
                     Self::Continued => acquire.continued = true,
                     Self::Sequence(number) => acquire.sequence = Some(*number),
+                    Self::Holds(holds) => acquire.holds = Some(Arc::new(holds.clone())),
                 }
             }
         }
@@ -149,6 +158,23 @@ impl PeerCall {
         }
     }
 
+    /// Leaves out the hints that a node of this level doesn't know. They decide nothing, so the request goes on.
+    pub(super) fn without_hints_above(mut self, level: Level) -> Self {
+        if level >= Level::FIVE {
+            return self;
+        }
+        let is_known = |extra: &OpExtra| !matches!(extra, OpExtra::Holds(_));
+        match &mut self {
+            Self::Lock4(_, _, extras) => extras.retain(is_known),
+            Self::Locks(_, ops) => ops.iter_mut().for_each(|(_, extras)| extras.retain(is_known)),
+            _ => {}
+        }
+        match self {
+            Self::Lock4(by, op, extras) if extras.is_empty() => Self::decide(by, op),
+            call => call,
+        }
+    }
+
     /// The level that the other node must have announced. A node closes the whole connection if it gets a call that it
     /// doesn't know.
     pub(super) fn level(&self) -> Level {
@@ -168,6 +194,7 @@ impl PeerCall {
             Self::Dial(_) | Self::Promote(_) | Self::Standing | Self::Queues(_) | Self::Top(_) | Self::Script(_) => {
                 Level::FOUR
             }
+            Self::Chains(_) | Self::Refusals(_) => Level::FIVE,
         }
     }
 
@@ -262,9 +289,34 @@ pub(crate) enum PeerAnswer {
     Top(Top),
     /// The source of the script that was asked for, if the node has it.
     Script(Option<Vec<u8>>),
+    /// The report on the queues, and the extras of each of its links. Made by [`PeerAnswer::chains`].
+    Chains(QueueReport, Vec<Vec<LinkExtra>>),
+    /// The refusals were counted.
+    Counted,
+}
+
+fn links_of(report: &mut QueueReport) -> impl Iterator<Item = &mut Link> {
+    report.shown.iter_mut().flat_map(|queue| &mut queue.chain)
 }
 
 impl PeerAnswer {
+    pub(crate) fn chains(mut report: QueueReport) -> Self {
+        let extras = links_of(&mut report).map(|link| std::mem::take(&mut link.extras)).collect();
+        Self::Chains(report, extras)
+    }
+
+    /// The report on the queues, in either of its forms.
+    pub(crate) fn into_report(self) -> Option<QueueReport> {
+        match self {
+            Self::Queues(report) => Some(report),
+            Self::Chains(mut report, extras) => {
+                links_of(&mut report).zip(extras).for_each(|(link, extras)| link.extras = extras);
+                Some(report)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the answer for an outcome, in the oldest form that can carry all of it.
     pub(crate) fn decided(outcome: Outcome, waited_ms: u64) -> Self {
         if outcome.level() == Level::ONE {

@@ -77,6 +77,7 @@ pub(super) fn acquire(name: &str) -> PeerCall {
         due: None,
         continued: false,
         sequence: None,
+        holds: None,
     });
     PeerCall::Lock(Caller::Trusted, op)
 }

@@ -6,7 +6,9 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use lockstead_api::{AddressKind, MemberAnswer, MemberChange, MemberRefusal, MemberRequest, MembershipId, ToGo};
-use lockstead_core::insight::{Figures, Link, QueueReport, QueueSummary, QueuesAsk, Top, TopAsk};
+use lockstead_core::insight::{
+    CallerHolds, Figures, Link, LinkExtra, QueueReport, QueueSummary, QueuesAsk, Top, TopAsk,
+};
 use lockstead_core::swap::{Change, Found, Standing, Step, Swap};
 use lockstead_core::{
     Acquire, Break, BreakReason, Broken, Caller, Cancel, ClusterId, Cooldown, Extent, Fence, Get, GiveBack, Grant,
@@ -217,6 +219,7 @@ fn calls_lie_in_these_bytes() {
         due: None,
         continued: false,
         sequence: None,
+        holds: None,
     };
     let request_id = "01 10 30313233343536373839616263646566";
     check_op(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01"));
@@ -259,6 +262,8 @@ fn calls_lie_in_these_bytes() {
         PeerCall::Queues(QueuesAsk { lock: Some(lock()), ..QueuesAsk::of_all(9) }),
         &format!("12 00 01 {LOCK} 09"),
     );
+    check_call(PeerCall::Chains(QueuesAsk::of_all(9)), "15 00 00 09");
+    check_call(PeerCall::Refusals(vec![(lock(), 7)]), &format!("16 01 {LOCK} 07"));
     let ask = TopAsk { readable: Readable::default(), prefix: no(), window_ms: 5, count: 6 };
     check_call(PeerCall::Top(ask), &format!("13 00 {TEXT} 05 06"));
     let gets = vec![Op::Get(Get { lock: lock() }); 2];
@@ -282,6 +287,7 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
         due: None,
         continued: false,
         sequence: None,
+        holds: None,
     };
     let pool = Acquire { extent: Extent::of_pool(Share::SHARED, vec![lock()]), ..acquire.clone() };
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(pool));
@@ -314,12 +320,19 @@ fn polls_and_cancels_lie_in_these_bytes() {
         due: None,
         continued: true,
         sequence: None,
+        holds: None,
     };
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire.clone()));
     assert_eq!(call.level(), Level::FOUR);
     check_equal(&call, &format!("0d 00 00 {LOCK} fb3075 08 09 00 01 {id} 0a 00 00 00 00 00 01 00"));
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(Acquire { sequence: Some(11), ..acquire.clone() }));
     check_equal(&call, &format!("0d 00 00 {LOCK} fb3075 08 09 00 01 {id} 0a 00 00 00 00 00 02 00 01 0b"));
+    let holds = Some(CallerHolds::parse(b"7, 8?, ?").into());
+    let plain = Acquire { continued: false, ..acquire.clone() };
+    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(Acquire { holds, ..plain.clone() }));
+    let bytes = format!("0d 00 00 {LOCK} fb3075 08 09 00 01 {id} 0a 00 00 00 00 00 01 02 02 0700 0801 01");
+    check_equal(&call.clone().without_hints_above(Level::FIVE), &bytes);
+    assert_eq!(call.without_hints_above(Level::FOUR), PeerCall::Lock(Caller::Trusted, Op::Acquire(plain)));
     let too_old = PeerCall::Lock2(Caller::Trusted, Op::Acquire(acquire));
     std::panic::catch_unwind(|| append_frame(&mut Vec::new(), &too_old)).expect_err("the flag was dropped");
     let cancel = Cancel { lock: lock(), extent: Extent::default(), request_id, except_fence: Some(Fence(7)) };
@@ -454,6 +467,20 @@ fn answers_lie_in_these_bytes() {
         Link { lock: Some(lock()), waiting_ms: 3, hold: Some((Fence(4), 5)), is_in_cycle: true, ..Link::default() };
     let shown = vec![QueueSummary { waited_for, standbys: 6, chain: vec![link] }];
     let report = QueueReport { requests: 1, standbys: 2, locks: 3, longest_wait_ms: 4, cycles: 5, shown };
+    let mut newer = report.clone();
+    newer.shown[0].chain[0].extras = vec![
+        LinkExtra::Certain,
+        LinkExtra::Kept,
+        LinkExtra::Broken,
+        LinkExtra::Expired,
+        LinkExtra::WaitsForPaused(lock()),
+    ];
+    check(
+        PeerAnswer::chains(newer.clone()),
+        &format!("17 01 02 03 04 05 01 {LOCK} 02 07 06 01 01 {LOCK} 03 01 04 05 00 00 01 01 05 00 01 02 03 04 {LOCK}"),
+    );
+    assert_eq!(PeerAnswer::chains(newer.clone()).into_report(), Some(newer));
+    check(PeerAnswer::Counted, "18");
     check(
         PeerAnswer::Queues(report),
         &format!("14 01 02 03 04 05 01 {LOCK} 02 07 06 01 01 {LOCK} 03 01 04 05 00 00 01"),

@@ -18,7 +18,7 @@ use lockstead_api::{
     UnhealthyMember, UpgradeAnswer,
 };
 use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
-use lockstead_core::{Caller, ClusterId, Keys, NodeId, Op, Table, Waits, WallTime};
+use lockstead_core::{Caller, ClusterId, Keys, LockKey, NodeId, Op, Table, Waits, WallTime};
 use prometheus_client::registry::Registry;
 
 use crate::archive::Archive;
@@ -194,6 +194,11 @@ impl Replica {
     /// [`SubmitError::NoLeader`].
     pub async fn top(&self, ask: TopAsk, time_left: Duration) -> Result<Option<Top>, SubmitError> {
         self.requests.top(ask, time_left).await
+    }
+
+    /// Counts a Redis client's failed take for [`Replica::top`]. The leader learns of it within a second.
+    pub fn count_refusal(&self, lock: &LockKey) {
+        self.requests.count_refusal(lock);
     }
 
     /// Reads this node's table as it is now, which may be stale. [`Replica::read`] is linearizable.

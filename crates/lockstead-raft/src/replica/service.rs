@@ -93,6 +93,8 @@ impl PeerService for Arc<Replica> {
                 report.map_or(PeerAnswer::NotLeader, |report| PeerAnswer::Waits(report.into()))
             }
             PeerCall::Queues(ask) => self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues),
+            PeerCall::Chains(ask) => self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::chains),
+            PeerCall::Refusals(counts) => self.leader.count_refusals(&counts).await,
             PeerCall::Top(ask) => self.leader.top(ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Top),
             PeerCall::Script(call) => self.scripts.answer(call),
             PeerCall::Raise(level) => self.members.raise(level, time_left).await,

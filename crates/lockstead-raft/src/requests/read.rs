@@ -59,6 +59,7 @@ impl Requests {
     /// Asks the leader who waits for which locks. One of an older release tells less.
     pub(crate) async fn queues(&self, ask: QueuesAsk, time_left: Duration) -> Result<QueueReport, SubmitError> {
         let call = |level| match level {
+            _ if level >= Level::FIVE => Some(PeerCall::Chains(ask.clone())),
             _ if level >= Level::FOUR => Some(PeerCall::Queues(ask.clone())),
             _ if ask.lock.is_some() => None,
             _ if ask.readable.has(Target::Cluster) => Some(PeerCall::Waits { shown_max: ask.shown_max }),
@@ -66,9 +67,8 @@ impl Requests {
         };
         let here = || async { self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues) };
         match self.ask_leaders(call, Instant::now() + time_left, here).await? {
-            Some(PeerAnswer::Queues(report)) => Ok(report),
             Some(PeerAnswer::Waits(waits)) => Ok(QueueReport::of_summary(waits, &ask)),
-            _ => Ok(QueueReport::default()),
+            answer => Ok(answer.and_then(PeerAnswer::into_report).unwrap_or_default()),
         }
     }
 
@@ -106,6 +106,7 @@ impl Requests {
                 answer @ (PeerAnswer::ReadPoint { .. }
                 | PeerAnswer::Waits(_)
                 | PeerAnswer::Queues(_)
+                | PeerAnswer::Chains(..)
                 | PeerAnswer::Top(_)),
             ) = self.node.ask(&leader, call, ends, |_| answer_here()).await
             {

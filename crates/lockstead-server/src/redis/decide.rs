@@ -9,7 +9,7 @@
 
 use futures::{StreamExt as _, stream};
 use lockstead_core::LockKey;
-use lockstead_core::swap::{STEPS_MAX, Step};
+use lockstead_core::swap::{Change, STEPS_MAX, Standing, Step};
 use tokio::time::Instant;
 
 use super::budgets::Budgets;
@@ -38,11 +38,14 @@ pub(super) async fn decide(
     mut works: &[Work],
 ) -> Vec<Reply> {
     let (mut replies, mut rounds, mut known_since) = (Vec::new(), 0, Instant::now());
+    // The locks that earlier evaluations would have taken, if they had been free.
+    let mut wanted = Vec::new();
     loop {
         let evaluating: Vec<_> = works.iter().map(|work| work.evaluate(draft.clone(), scripts, budgets)).collect();
         let mut all = until_replies_are_long(evaluating, replies.iter().map(Reply::bytes).sum()).await;
         works = &works[..all.len()];
         let settled = all.iter().take_while(|evaluated| evaluated.is_settled()).count();
+        count_refusals(leader, &all[..settled], &wanted);
         replies.extend(all.drain(..settled).filter_map(|evaluated| evaluated.reply));
         works = &works[settled..];
         let sent = Instant::now();
@@ -63,10 +66,12 @@ pub(super) async fn decide(
         };
         match decision {
             Ok(Decision::Swapped) => {
+                count_refusals(leader, &all, &wanted);
                 replies.extend(all.into_iter().filter_map(|evaluated| evaluated.reply));
                 return replies;
             }
             Ok(Decision::Found(known)) => {
+                wanted.extend(steps_of(&all).filter(|step| takes_free_lock(step)).map(|step| step.lock.clone()));
                 if rounds == 0 || works.len() == 1 {
                     rounds += 1;
                 } else {
@@ -83,6 +88,18 @@ pub(super) async fn decide(
                 return replies;
             }
         }
+    }
+}
+
+fn takes_free_lock(step: &Step) -> bool {
+    step.expected == Standing::Free && matches!(step.change, Some(Change::Take(..)))
+}
+
+/// Counts the locks that some finished work has `wanted`, and has left alone because they were taken.
+fn count_refusals(leader: &Leader<'_, impl Locks>, finished: &[Evaluated], wanted: &[LockKey]) {
+    let left_alone = steps_of(finished).filter(|step| step.change.is_none() && step.expected != Standing::Free);
+    for step in left_alone.filter(|step| wanted.contains(&step.lock)) {
+        leader.node.count_refusal(&step.lock);
     }
 }
 

@@ -34,6 +34,7 @@ pub(super) struct Script {
     /// Whether to evaluate it on the guess that its locks are free, instead of reading them first. That pays if it has
     /// ever taken a lock, or if only an evaluation can tell in which database its keys are.
     pub(super) is_worth_a_guess: AtomicBool,
+    pub(super) has_run: AtomicBool,
 }
 
 /// A script with the values of `KEYS` and `ARGV`.
@@ -65,7 +66,12 @@ pub(super) struct Scripts {
 impl Script {
     fn new(source: &[u8]) -> Self {
         let selects = source.windows(6).any(|word| word.eq_ignore_ascii_case(b"select"));
-        Self { source: source.to_vec(), adapted: lua::adapt(source), is_worth_a_guess: selects.into() }
+        Self {
+            source: source.to_vec(),
+            adapted: lua::adapt(source),
+            is_worth_a_guess: selects.into(),
+            has_run: false.into(),
+        }
     }
 
     pub(super) fn source(&self) -> &[u8] {

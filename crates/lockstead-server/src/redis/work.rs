@@ -127,7 +127,9 @@ impl Work {
     /// A draft with the keys of a script that probably renews or releases them, if nothing is known about them yet.
     fn to_read_first(&self, draft: &Draft) -> Option<Draft> {
         let Self::One(Call::Script(database, invocation)) = self else { return None };
-        if invocation.script.is_worth_a_guess.load(Ordering::Relaxed) {
+        // The first run shows whether a script takes locks, even if it never gets one.
+        let is_first_run = !invocation.script.has_run.swap(true, Ordering::Relaxed);
+        if is_first_run || invocation.script.is_worth_a_guess.load(Ordering::Relaxed) {
             return None;
         }
         let mut draft = draft.clone();

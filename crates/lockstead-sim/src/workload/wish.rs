@@ -45,6 +45,7 @@ pub(crate) fn plain_acquire(lock: LockKey, ttl_ms: u64) -> Acquire {
         due: None,
         continued: false,
         sequence: None,
+        holds: None,
     }
 }
 

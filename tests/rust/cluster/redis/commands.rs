@@ -355,3 +355,29 @@ fn the_holder_of_a_paused_lock_renews_it_with_a_new_value() {
          SET job at-4 NX PX 600000 => $-1",
     );
 }
+
+#[test]
+fn top_counts_the_takes_that_fail_at_any_node_but_no_overwrite_or_read() {
+    let mut cluster = Setup::of(3).with_args(&LISTEN).start();
+    let (leader, [follower, _]) = cluster.leader_and_others();
+    Redis::at(&mut cluster, leader).check(
+        "SET lock a NX PX 600000 => +OK
+         SET lock b PX 600000 => +OK
+         GET lock => b
+         SET lock c NX PX 600000 => $-1
+         SET other a PX 600000 => +OK
+         SET other c NX PX 600000 => $-1",
+    );
+    let mut worker = Redis::at(&mut cluster, follower);
+    let take = "return redis.call('set', KEYS[1], 'c', 'NX', 'PX', 600000)";
+    assert_eq!(worker.call(&["EVAL", RELEASE, "1", "lock", "c"]), ":0");
+    for key in ["lock", "lock", "other"] {
+        assert_eq!(worker.call(&["EVAL", take, "1", key]), "$-1");
+    }
+    let refusals = |name: &str| {
+        let top = cluster.api(leader).read(&format!("/v1/locks/top?prefix={name}")).unwrap();
+        top.body["locks"][0]["refusals"].as_u64()
+    };
+    eventually("both nodes have reported", secs(20), || (refusals("other") == Some(2)).then_some(()));
+    assert_eq!(refusals("lock"), Some(3));
+}

@@ -254,6 +254,7 @@ fn acquire(words: &[&str]) -> Acquire {
         unless_done: words.contains(&"unless-done"),
         continued: words.contains(&"continued"),
         sequence: option(words, "seq").map(|number| number.parse().unwrap()),
+        holds: option(words, "has").map(|list| crate::insight::CallerHolds::parse(list.as_bytes()).into()),
         mode: share.mode(),
         extent: if is_pool { Extent::of_pool(share, locks) } else { Extent::new(share, locks) },
         due: option(words, "period").map(|second| {

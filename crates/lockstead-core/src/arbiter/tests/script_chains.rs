@@ -1,7 +1,7 @@
 //! Who blocks whom, and what counts as a possible deadlock.
 
 use super::*;
-use crate::insight::{Link, QueueReport};
+use crate::insight::{Link, LinkExtra, QueueReport};
 use crate::keys::Readable;
 
 /// Plays lines such as `p holds A shared`, `p waits A`, or any line of a script. `p` is the label `pid`, and may be followed
@@ -79,12 +79,73 @@ fn a_semaphore_or_a_pool_is_stuck_only_if_no_other_holder_can_help() {
     assert_eq!(cycles("p holds A; r holds C; q holds B; p waits B; q waits A+C", 9_000), 1);
 }
 
+/// The extras of each link in the chain of the lock `A`.
+fn extras(lines: &str) -> Vec<Vec<LinkExtra>> {
+    let queues = report(&play(lines), 9_000, Readable::default()).shown;
+    let queue = queues.into_iter().find(|it| it.waited_for.lock.name() == "A").unwrap();
+    queue.chain.into_iter().map(|link| link.extras).collect()
+}
+
+fn certainty(lines: &str) -> Vec<bool> {
+    extras(lines).iter().map(|extras| extras.contains(&LinkExtra::Certain)).collect()
+}
+
 #[test]
-fn holders_that_each_want_another_permit_are_flagged_after_a_minute() {
-    let greedy = "p holds S of=2; q holds S of=2; p waits S of=2; q waits S of=2";
-    assert_eq!([cycles(greedy, 59_000), cycles(greedy, 61_000)], [0, 1]);
-    assert_eq!(cycles("p holds S of=2; q holds S of=2; p waits S of=2", 61_000), 0);
-    assert_eq!(cycles("p holds S of=2; p holds S of=2; p waits S of=2", 61_000), 0);
+fn a_chain_is_a_fact_only_as_far_as_its_waiters_name_their_holds() {
+    let with = |list: &str| certainty(&format!("p holds A; q holds B; s waits A; p waits B {list}"));
+    assert_eq!(with("has=7,1"), [true, true]);
+    for guess in ["", "has=?", "has=1?", "has=7,?"] {
+        assert_eq!(with(guess), [true, false], "{guess}");
+    }
+    for no_edge in ["none", "7", "1,x", "1,", "-1", "1??", "99999999999999999999", &["1"; 33].join(",")] {
+        assert_eq!(with(&format!("has={no_edge}")), [true], "{no_edge}");
+    }
+    let after_a_guess = "p holds A; q holds B; r holds C; s waits A; p waits B; q waits C has=2";
+    assert_eq!(certainty(after_a_guess), [true, false, false]);
+    assert_eq!(certainty("p holds A+C; q holds B; s waits A; t waits C; p waits B has=1"), [true, true]);
+}
+
+#[test]
+fn a_deadlock_is_a_fact_within_one_process_and_behind_queues() {
+    let crowd = "p holds A; p holds B; p waits A has=none; p waits B has=none";
+    for (lists, is_certain) in
+        [("p waits B has=1; p waits A has=2", true), ("p waits B has=1; p waits A has=2?", false)]
+    {
+        let lines = format!("{crowd}; {lists}");
+        assert_eq!((cycles(&lines, 5_000), certainty(&lines)), (1, vec![is_certain; 2]));
+    }
+    assert_eq!(chains("p holds A; p waits A has=1", 9_000), ["A: A=p!"]);
+    assert_eq!(cycles("p holds A; p waits A has=1?", 9_000), 0, "it may have handed its guard on");
+}
+
+#[test]
+fn holders_that_each_want_another_permit_are_deadlocked() {
+    let one = "p holds A of=2; q holds A of=2; p waits A of=2 has=1";
+    assert_eq!([cycles(one, 9_000), cycles(&format!("{one}; q waits A of=2 has=2"), 9_000)], [0, 1]);
+    let guessed_permit = "p holds A of=2; r holds A of=2; q holds B; p waits B has=1; r waits B; q waits A of=2 has=3";
+    assert_eq!((cycles(guessed_permit, 9_000), certainty(guessed_permit)), (1, vec![false; 2]));
+}
+
+#[test]
+fn a_key_forms_no_edge_from_a_hold_that_it_could_not_have_taken() {
+    let with = |scopes| {
+        certainty(&format!("p holds A; q holds B; s waits A; 9 key team new 1 {scopes}; r waits B has=1 by=1"))
+    };
+    assert_eq!([with("acquire:*").len(), with("acquire:B").len()], [2, 1]);
+}
+
+#[test]
+fn the_end_of_a_chain_says_why_no_program_is_there() {
+    let end = |line| extras(&format!("p holds A; q holds B; s waits A; p waits B has=1; {line}")).pop().unwrap().pop();
+    assert_eq!(end("9 renew B #2 done"), Some(LinkExtra::Kept));
+    assert_eq!(end("9 break B #2"), Some(LinkExtra::Broken));
+    assert_eq!(end("9 note B pause"), Some(LinkExtra::WaitsForPaused(lock_key("B"))));
+}
+
+#[test]
+fn a_waiter_counts_between_its_polls() {
+    let script = play("p holds A; 2 acquire - A wait=500 rid=a continued; time 600");
+    assert_eq!(report(&script, 600, Readable::default()).requests, 1);
 }
 
 #[test]
@@ -96,6 +157,7 @@ fn readers_deadlock_by_upgrading_and_behind_a_waiting_writer() {
 
 #[test]
 fn execs_of_one_shell_are_joined_by_their_marks_alone() {
+    assert_eq!(cycles("p,exec:1 holds A; q holds B; p,exec:1 waits B; q waits A", 9_000), 0, "two containers");
     assert_eq!(cycles("p,exec:10 holds A; q,exec:20 holds B; p,exec:11 waits B; q,exec:21 waits A", 9_000), 0);
     assert_eq!(cycles("p,exec:10 holds A; p,exec:20 holds B; r,exec:10:1 waits B; s,exec:20:2 waits A", 9_000), 1);
 }

@@ -198,6 +198,7 @@ impl Cluster {
                 due: None,
                 continued: false,
                 sequence: None,
+                holds: None,
             }),
             Ask::Break { holder_is_dead } => {
                 let reason = BreakReason::parse("stuck").expect("within bounds");

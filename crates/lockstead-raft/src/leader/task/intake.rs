@@ -191,6 +191,7 @@ impl LeaderTask<'_> {
             // This note only wakes the task. The next round asks `RestatingRule` what is due.
             Note::Restate => {}
             Note::EndHoldOff => self.end_hold_off(),
+            Note::Count(counted) => self.contention.add(self.node.local_clock.now(), &counted),
             // The caller may have left, and then needs no answer.
             Note::Survey(to) => {
                 let (now, wall) = (self.node.local_clock.now(), self.vitals.cluster_time());

@@ -11,7 +11,7 @@ use lockstead_api::{
     Blocker, ErrorBody, ErrorCode, LISTED_MAX, NewerCode, PauseBody, Refusal, TOP_PATH, TopAnswer, TopQuery,
     WAITING_PATH, WaitedForBody, WaitingQuery,
 };
-use lockstead_core::insight::{QueueReport, QueueSummary, QueuesAsk, TopAsk, WINDOW_MS_MAX, is_standby};
+use lockstead_core::insight::{LinkExtra, QueueReport, QueueSummary, QueuesAsk, TopAsk, WINDOW_MS_MAX, is_standby};
 use lockstead_core::{Caller, LockKey, LockView, WaitedFor};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -46,7 +46,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
                 "name": "jobs/nightly", "waiting": 20, "standbys": 0, "longest_wait_ms": 240_000,
                 "chain": [{
                     "name": "jobs/nightly", "waiting_ms": 240_000, "fence": 42, "held_ms": 251_000, "owner": null,
-                    "metadata": {"host": "web-3", "pid": "311"}, "possible_deadlock": false,
+                    "metadata": {"host": "web-3", "pid": "311"}, "possible_deadlock": false, "certain": true,
                 }],
             }],
         }))
@@ -189,9 +189,11 @@ pub(super) async fn chain_of<N: Locks>(
     let report = shared.node.queues(ask, ASIDE_TIME_MAX).await.unwrap_or_default();
     let chain = report.shown.into_iter().next().map(|queue| queue.chain).unwrap_or_default();
     let Some(first) = chain.first() else { return Vec::new() };
+    let is_pause = |extra: &LinkExtra| matches!(extra, LinkExtra::WaitsForPaused(_));
+    let says_more = chain.len() > 1 || first.is_in_cycle || first.extras.iter().any(is_pause);
     let is_wanted = match first.hold.filter(|_| first.lock.as_ref() == Some(lock)) {
         // The report may be a second older than the holders.
-        Some((fence, _)) => view.holders.iter().any(|it| it.fence == fence) && (chain.len() > 1 || first.is_in_cycle),
+        Some((fence, _)) => view.holders.iter().any(|it| it.fence == fence) && says_more,
         None => true,
     };
     chain.into_iter().filter(|_| is_wanted).map(Blocker::from).collect()

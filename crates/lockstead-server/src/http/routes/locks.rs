@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::{Request, State};
-use axum::http::Method;
+use axum::http::{HeaderName, Method};
 use axum::routing::{get as get_route, post};
 use lockstead_api::{
     ACQUIRE_PATH, AcquireRequest, BREAK_PATH, BreakBody, BrokenHold, CANCEL_PATH, CHECK_PATH, CancelRequest,
     CheckAnswer, CheckQuery, Consistency, ErrorCode, GET_PATH, GetQuery, Granted, LockState, NewerCode, RELEASE_PATH,
     RENEW_PATH, REQUEST_GRACE_MS, ReleaseAnswer, ReleaseRequest, RenewAnswer, RenewBody,
 };
+use lockstead_core::insight::CallerHolds;
 use lockstead_core::units::FENCE_MAX;
 use lockstead_core::{Acquire, Caller, Get, LockView, Op, Outcome, Table, Target};
 use serde_json::{Map, Value, json};
@@ -31,11 +32,14 @@ use crate::notes::{not_held, noted_state};
 use crate::outcome::RequestEcho;
 
 pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
+const HOLDS_HEADER: HeaderName = HeaderName::from_static("lockstead-holds");
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Take a lock: alone, shared, as a semaphore, several at once, or any one of a pool. It stays yours until you release it, or until its TTL runs out without a renewal.";
+    let holds = "The fencing tokens of the holds that a waiting caller has, with commas between them, or `none`. It only tells who blocks whom.";
     routes
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
+        .takes_parameter("header", "lockstead-holds", holds, &json!({"type": "string"}))
         .takes::<AcquireRequest>(&json!({"name": "jobs/nightly", "ttl_ms": 30_000, "wait_ms": 10_000}))
         .responds::<Granted>(&json!({
             "name": "jobs/nightly", "token": EXAMPLE_TOKEN, "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_998,
@@ -142,10 +146,12 @@ async fn acquire<N: Locks>(
     request: Request,
 ) -> HttpResult {
     let ttl_ms_max = shared.config.ttl_ms_max;
+    let holds = request.headers().get(HOLDS_HEADER).map(|list| Arc::new(CallerHolds::parse(list.as_bytes())));
     let (mut echo, scheduled, mut acquire) =
         read(&shared.config, request, |body| check_acquire(body, ttl_ms_max)).await?;
     let wait = shared.begin_wait(sender, &by, acquire.terms().locks().count(), &mut acquire.wait_ms);
     acquire.continued &= !matches!(wait, Wait::Refused(_));
+    acquire.holds = holds.filter(|_| acquire.wait_ms > 0);
     let reply = if let Some(scheduled) = scheduled {
         let (reply, run) = Box::pin(scheduled.acquire(&shared, by.0, acquire)).await?;
         echo.run = Some(run);

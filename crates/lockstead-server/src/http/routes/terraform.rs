@@ -279,6 +279,7 @@ impl<N: Node> RunRequest<'_, N> {
             due: None,
             continued: false,
             sequence: None,
+            holds: None,
         };
         self.submit(Op::Acquire(acquire), wait_ms).await
     }
