@@ -1,5 +1,5 @@
-# An alert that is off until you add this file to `rule_files`. The leader tells programs apart by their host and pid.
-# Threads share a pid, and containers can share both, so they can look like a deadlock without being one.
+# An alert that is off until you add this file to `rule_files`. It also fires for a cycle that the leader only guesses:
+# see docs/waits.md#chains.
 
 groups:
   - name: lockstead-deadlocks

@@ -8,7 +8,7 @@ use lockstead_client::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::holders::{blockers, hints, labels, notes, refused_line, sharing};
+use crate::holders::{blockers, hints, labels, notes, refused_line, scripts, sharing};
 use crate::options::{ApiArgs, Nodes, TermsArgs, client, duration};
 use crate::output::{Exit, Failure, format_duration, quoted, say, stdout};
 use crate::runtime::{block_on, interrupted, print, print_refusal};
@@ -96,7 +96,10 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
         owner,
         request_id,
         delay,
-        metadata: hints::with_sequence(hints::with_mark(labels::of_the_caller(labels), None), terms.sequence),
+        metadata: scripts::with_script_of_caller(hints::with_sequence(
+            hints::with_mark(labels::of_the_caller(labels), None),
+            terms.sequence,
+        )),
         ..Acquire::default()
     };
     let client = client(&api.nodes)?;

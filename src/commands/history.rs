@@ -172,7 +172,7 @@ fn cells(hold: &PastHold) -> [Cell; 8] {
         Cell::new(tone, end(hold)),
         in_words(hold.held_ms).into(),
         waited(hold).unwrap_or_default().into(),
-        labels::in_short(hold.owner.as_deref(), &hold.metadata).into(),
+        labels::with_script(hold.owner.as_deref(), &hold.metadata).into(),
         (hold.reason.as_deref().map(quoted).unwrap_or_default() + &by).into(),
         hold.fence.0.to_string().into(),
         details.join(", ").into(),

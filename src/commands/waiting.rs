@@ -11,7 +11,7 @@ use crate::output::{Cell, Column, Exit, Failure, Reader, Screen, Tone, counted, 
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
-Possible deadlocks come first, then the longest waits, and last the locks that have only standbys. If a holder waits too, \
+Deadlocks come first, then the longest waits, and last the locks that have only standbys. If a holder waits too, \
 the chain is followed to its end. On a pipe, stdout has only the table, and the rest goes to stderr.";
 
 /// The most cycles that are spelled out, and the most chains.
@@ -63,7 +63,8 @@ async fn print_for_a_pipe(queues: &Queues) -> Result<(), Failure> {
 /// The cycles, the chains that say more than the table does, and a line about those that are left out.
 fn accounts(queues: &Queues) -> (Vec<Account>, Vec<Account>, Option<String>) {
     let cycles = chains::cycles(queues.locks.iter().map(|lock| lock.chain.as_slice()));
-    let is_long = |lock: &&Queue| lock.chain.len() > 1 && !chains::is_cycle(&lock.chain);
+    let goes_on = |lock: &Queue| lock.chain.len() > 1 || lock.chain.iter().any(|link| link.waits_for_paused.is_some());
+    let is_long = |lock: &&Queue| goes_on(lock) && !chains::is_cycle(&lock.chain);
     let long: Vec<_> = queues.locks.iter().filter(is_long).collect();
     let cycle_count = usize::try_from(queues.possible_deadlocks).unwrap_or(0).max(cycles.len());
     let left_out =
@@ -115,7 +116,8 @@ fn for_a_terminal(screen: Screen, queues: &Queues) -> String {
 
 fn cells(lock: &Queue) -> [Cell; 4] {
     let blocker = match lock.chain.first() {
-        Some(link) if link.possible_deadlock => Cell::new(Tone::Trouble, "a cycle"),
+        Some(link) if link.possible_deadlock && link.certain => Cell::new(Tone::Trouble, "a cycle"),
+        Some(link) if link.possible_deadlock => Cell::new(Tone::Warning, "perhaps a cycle"),
         _ if lock.paused.is_some() => Cell::new(Tone::Warning, "a pause"),
         link => link.map(chains::blocker_in_short).unwrap_or_default().into(),
     };
@@ -150,6 +152,6 @@ mod tests {
         ]});
         let shown = for_a_terminal(Screen { width: 80, has_colour: false }, &serde_json::from_value(queues).unwrap());
         assert!(shown.starts_with("This is a possible deadlock") && shown.matches("possible deadlock").count() == 1);
-        assert!(shown.ends_with("b       1 waiting   6 s      a cycle\nleader  2 standbys  1 min"), "{shown}");
+        assert!(shown.ends_with("b       1 waiting   6 s      perhaps a cycle\nleader  2 standbys  1 min"), "{shown}");
     }
 }

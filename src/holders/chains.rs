@@ -1,4 +1,6 @@
-//! Chains of blockers and possible deadlocks, in words. Each description is a heading and its indented lines.
+//! Chains of blockers and deadlocks, in words. Each description is a heading and its indented lines.
+//!
+//! A guess is worded as one, and has no command to paste.
 
 use std::cmp::Reverse;
 use std::path::Path;
@@ -12,6 +14,7 @@ use crate::output::{Screen, Tone, escaped, logging, quoted, say, shell_word};
 /// A node cuts a chain off after this many links.
 const LINKS_MAX: usize = 32;
 const HIDDEN: &str = "a lock that your key may not read";
+const WHY_A_GUESS: &str = "another thread or container may be the one that waits";
 
 /// A description of a chain or of a cycle.
 pub(crate) struct Account {
@@ -45,46 +48,70 @@ pub(crate) fn is_cycle(chain: &[Blocker]) -> bool {
 
 /// As in `backup.sh on web-3`.
 pub(crate) fn blocker_in_short(link: &Blocker) -> String {
-    if link.name.is_none() { HIDDEN.to_owned() } else { labels::in_short(link.owner.as_deref(), &link.metadata) }
+    match link.state.as_deref() {
+        _ if link.name.is_none() => HIDDEN.to_owned(),
+        Some("kept") => "a keep".to_owned(),
+        Some(_) => "a cooldown".to_owned(),
+        None => labels::with_script(link.owner.as_deref(), &link.metadata),
+    }
 }
 
 impl Account {
     /// Names each program of a cycle, with what it holds and waits for, and says what to do.
     pub(crate) fn of_cycle(cycle: &[Blocker]) -> Self {
         let is_whole = cycle.len() < LINKS_MAX;
+        let is_certain = cycle.iter().all(|link| link.certain);
+        let verb = if is_certain { "has" } else { "may have" };
         let line = |(at, link): (usize, &Blocker)| {
             let (who, name) = (process(link), quoted(link.name.as_deref()?));
             let has = if link.fence.is_some() { "holds" } else { "is ahead in the queue of" };
             let next = cycle.get(at + 1).or(cycle.first().filter(|_| is_whole));
-            let wait = |next: &Blocker| format!("has waited {} for {}", in_words(next.waiting_ms), lock(next));
-            Some(format!("{who} {has} {name} and {}", next.map_or_else(|| "waits too".to_owned(), wait)))
+            let wait = |next: &Blocker| format!("{verb} waited {} for {}", in_words(next.waiting_ms), lock(next));
+            Some(format!("{who} {has} {name} and {}", next.map_or_else(|| format!("{verb} waited too"), wait)))
         };
         let mut lines: Vec<_> = cycle.iter().enumerate().filter_map(line).collect();
+        if !is_certain {
+            lines.push(format!("This is a guess: {WHY_A_GUESS}. Check these programs before you stop one."));
+            let heading = "This is a possible deadlock, in which programs seem to wait for each other:".to_owned();
+            return Self { tone: Tone::Warning, heading, lines, command: None };
+        }
         let command = cycle.iter().find_map(break_command);
         let or_break = if command.is_some() { ", or break its lock:" } else { "." };
-        lines.push(format!(
-            "Threads of one process can look like this. If it lasts, stop one of these programs{or_break}"
-        ));
-        let heading = "This is a possible deadlock, in which programs wait for each other:".to_owned();
-        Self { tone: Tone::Trouble, heading, lines, command }
+        let (how, whom) = match cycle {
+            [_] => ("a program waits for itself", "this program"),
+            _ => ("holders wait for each other", "one of these programs"),
+        };
+        lines.push(format!("To end it before a wait times out, stop {whom}{or_break}"));
+        Self { tone: Tone::Trouble, heading: format!("This is a deadlock, in which {how}:"), lines, command }
     }
 
-    /// Follows the chain of the lock `name` to the holder at its end, or into a cycle that was named before.
+    /// Follows the chain of the lock `name` to its end, or into a cycle that was named before.
     pub(crate) fn of_chain(name: &str, chain: &[Blocker]) -> Self {
-        let line = |(at, link): (usize, &Blocker)| {
-            let subject = if at == 0 { "a request" } else { "that one" };
-            let wait = format!("{subject} has waited {} for {}", in_words(link.waiting_ms), lock(link));
-            match link.held_ms {
-                _ if link.name.is_none() => wait,
-                Some(held_ms) => format!("{wait}, held by {} for {}", process(link), in_words(held_ms)),
-                None => format!("{wait}, behind an earlier request by {}", process(link)),
+        let mut lines = Vec::new();
+        for (at, link) in chain.iter().enumerate() {
+            if link.possible_deadlock {
+                lines.push(format!("that one {} in the cycle above", if link.certain { "waits" } else { "may wait" }));
+                break;
             }
-        };
-        let mut lines: Vec<_> = chain.iter().take_while(|link| !link.possible_deadlock).enumerate().map(line).collect();
-        if lines.len() < chain.len() {
-            lines.push("that one waits in the cycle above".to_owned());
-        } else if chain.len() >= LINKS_MAX {
-            lines.push("the chain may go on".to_owned());
+            let subject = match at {
+                0 => "a request has",
+                _ if link.certain => "that one has",
+                _ => "that one may have",
+            };
+            lines.push(format!(
+                "{subject} waited {} for {}{}",
+                in_words(link.waiting_ms),
+                lock(link),
+                blocked_by(link)
+            ));
+            if let Some(paused) = &link.waits_for_paused {
+                lines.push(format!("that one waits for {}, which is paused", quoted(paused)));
+            } else if at + 1 == LINKS_MAX {
+                lines.push("the chain may go on".to_owned());
+            }
+        }
+        if chain.iter().skip(1).any(|link| !link.certain) {
+            lines.push(format!("The lines with \"may\" are a guess: {WHY_A_GUESS}."));
         }
         Self { tone: Tone::Plain, heading: format!("What blocks {}:", quoted(name)), lines, command: None }
     }
@@ -101,6 +128,18 @@ impl Account {
         say(&self.heading);
         self.lines.iter().chain(&self.command).for_each(|line| say(&format!("  {line}")));
         logging::STDERR.flush();
+    }
+}
+
+/// The end of a link's line.
+fn blocked_by(link: &Blocker) -> String {
+    let who = process(link);
+    match (link.state.as_deref(), link.held_ms) {
+        _ if link.name.is_none() => String::new(),
+        (Some("kept"), _) => format!(", which is kept because {who} has done its work"),
+        (Some(state), _) => format!(", which is in its cooldown: {} while held by {who}", escaped(state)),
+        (None, Some(held_ms)) => format!(", held by {who} for {}", in_words(held_ms)),
+        (None, None) => format!(", behind an earlier request by {who}"),
     }
 }
 
@@ -130,7 +169,7 @@ mod tests {
         let labels = name.map_or(json!({}), |name| json!({"program": name, "host": "h", "pid": "7"}));
         let link = json!({
             "name": name, "waiting_ms": 9_000, "fence": fence, "held_ms": fence.map(|_| 60_000), "owner": null,
-            "metadata": labels, "possible_deadlock": is_in_cycle,
+            "metadata": labels, "possible_deadlock": is_in_cycle, "certain": true,
         });
         serde_json::from_value(link).unwrap()
     }
@@ -145,6 +184,32 @@ mod tests {
         assert_eq!(lines[1], r#"-b; c on h (pid 7) holds "-b; c" and has waited 9 s for "a\u{1b}""#);
         assert_eq!(command.unwrap(), "lockstead break --fence 2 --reason deadlock -- '-b; c'");
         assert_eq!(Account::of_chain("z", &chains[2]).lines[1], "that one waits in the cycle above");
+    }
+
+    #[test]
+    fn a_guess_says_so_and_has_no_command() {
+        let guessed = |is_in_cycle| {
+            let mut chain = [link(Some("a"), Some(1), is_in_cycle), link(Some("b"), Some(2), is_in_cycle)];
+            chain[1].certain = false;
+            chain
+        };
+        let Account { heading, lines, command, .. } = Account::of_cycle(&guessed(true));
+        assert!(heading.contains("possible") && lines[2].starts_with("This is a guess") && command.is_none());
+        let lines = Account::of_chain("a", &guessed(false)).lines;
+        assert!(lines[1].starts_with("that one may have waited") && lines[2].contains("a guess"), "{lines:?}");
+    }
+
+    #[test]
+    fn a_chain_shows_no_running_holder_where_there_is_none() {
+        let end = |state: Option<&str>, paused: Option<&str>| {
+            let mut last = link(Some("a"), Some(1), false);
+            last.state = state.map(str::to_owned);
+            last.waits_for_paused = paused.map(str::to_owned);
+            Account::of_chain("a", &[last]).lines.pop().unwrap()
+        };
+        assert!(end(Some("kept"), None).ends_with("which is kept because a on h (pid 7) has done its work"));
+        assert!(end(Some("broken"), None).ends_with("in its cooldown: broken while held by a on h (pid 7)"));
+        assert_eq!(end(None, Some("db")), r#"that one waits for "db", which is paused"#);
     }
 
     #[test]

@@ -37,7 +37,7 @@ fn of_holder(screen: Screen, name: &str, Holder { body, terms, .. }: &Holder) ->
     facts(
         screen,
         [
-            ("  holder", labels::in_short(owner, &body.metadata)),
+            ("  holder", labels::with_script(owner, &body.metadata)),
             ("  state", end),
             ("  reason", reason.map(quoted).unwrap_or_default()),
             ("  granted", format!("{} ({})", ago(&body.acquired_at), in_seconds(&body.acquired_at))),

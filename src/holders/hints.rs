@@ -11,6 +11,7 @@ use crate::system::mark;
 
 const EXEC: &str = "exec";
 const STANDBY: &str = "standby";
+pub(super) const SCRIPT: &str = "program_script";
 pub(crate) const SEQUENCE: &str = "sequence";
 /// A node reads this many words of the label `exec`.
 const ENCLOSING_MAX: usize = 16;
@@ -56,11 +57,12 @@ pub(super) fn is_hint(key: &str, value: &str) -> bool {
     match key {
         EXEC => !value.is_empty() && value.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b':' | b' ')),
         STANDBY => value == "true",
+        SCRIPT => true,
         _ => false,
     }
 }
 
-fn with(mut labels: Labels, key: &str, value: String) -> Labels {
+pub(super) fn with(mut labels: Labels, key: &str, value: String) -> Labels {
     let bytes: usize = labels.iter().map(|(key, value)| key.len() + value.len()).sum();
     if bytes + key.len() + value.len() <= METADATA_BYTES_MAX {
         labels.entry(key.to_owned()).or_insert(value);

@@ -10,7 +10,7 @@ use clap::builder::{OsStringValueParser, TypedValueParser};
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody};
 use lockstead_core::units::in_words;
 
-use super::{foreign, hints};
+use super::{foreign, hints, scripts};
 use crate::output::{Reader, ago, escaped, quoted};
 use crate::system::read_lossy;
 
@@ -20,7 +20,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = 256;
 const HOST: &str = "host";
 pub(super) const USER: &str = "user";
 pub(crate) const PID: &str = "pid";
-const PROGRAM: &str = "program";
+pub(super) const PROGRAM: &str = "program";
 
 /// The labels for a hold of this command: the host, the user, the calling process, and `added`. The caller's arguments
 /// are never included.
@@ -86,16 +86,22 @@ fn program_on_host(owner: Option<&str>, labels: &Labels, kind: Option<&str>) -> 
     program.unwrap_or_else(|| kind.unwrap_or("an unnamed client").to_owned()) + &on_host
 }
 
+/// As [`in_short`], for a line that no script parses: `python3 backup.py on web-3`.
+pub(crate) fn with_script(owner: Option<&str>, labels: &Labels) -> String {
+    in_short(owner, &scripts::joined(labels))
+}
+
 /// As in `backup.sh on web-3 (pid 311)`.
-pub(super) fn process(owner: Option<&str>, labels: &Labels) -> String {
-    in_short(owner, labels) + &label(labels, PID).map(|pid| format!(" (pid {pid})")).unwrap_or_default()
+pub(crate) fn process(owner: Option<&str>, labels: &Labels) -> String {
+    with_script(owner, labels) + &label(labels, PID).map(|pid| format!(" (pid {pid})")).unwrap_or_default()
 }
 
 /// As in `backup.sh on web-3 (pid 311, user root, team="db")`.
 pub(crate) fn holder(holder: &HolderBody, reader: Reader) -> String {
     let labels = if reader == Reader::Person { &for_people(&holder.metadata) } else { &holder.metadata };
     let details = details(holder.owner.as_deref(), holder.key.as_deref(), labels);
-    with_details(holder.owner.as_deref(), &holder.metadata, &details)
+    let named = if reader == Reader::Person { &scripts::joined(&holder.metadata) } else { &holder.metadata };
+    with_details(holder.owner.as_deref(), named, &details)
 }
 
 /// As [`holder`] for a script, from its parts.

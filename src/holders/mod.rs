@@ -18,6 +18,7 @@ pub(crate) mod loss;
 pub(crate) mod notes;
 pub(crate) mod queues;
 mod refusal;
+pub(crate) mod scripts;
 pub(crate) mod sharing;
 
 pub(crate) use refusal::{none_is_free, refused_line};

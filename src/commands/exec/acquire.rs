@@ -18,7 +18,7 @@ use super::messages::{ExecMessage, Messages};
 use super::retry::{Earlier, Untried};
 use super::schedule::Turn;
 use crate::holders::labels::{self, Labels};
-use crate::holders::{blockers, hints};
+use crate::holders::{blockers, hints, scripts};
 use crate::system::mark;
 
 /// Why the holder has no lock.
@@ -109,6 +109,7 @@ impl Request<'_> {
 
     fn labels(&self) -> Labels {
         let labels = labels::of_the_command(&self.args.command, self.args.labels.clone());
+        let labels = scripts::with_script_of(labels, &self.args.command);
         hints::with_sequence(hints::with_mark(labels, Some(self.exec)), self.args.terms.sequence)
     }
 

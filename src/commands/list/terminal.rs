@@ -95,7 +95,7 @@ fn row(Listed { lock, queue, lost }: &Listed<'_>) -> [Cell; 6] {
         (None, None) => Cell::new(Tone::Plain, "held"),
     };
     let [holder, granted, expires, fence] = [
-        only.map(|it| labels::in_short(it.owner.as_deref(), &it.metadata)).or_else(|| sharing::summary(&lock.held)),
+        only.map(|it| labels::with_script(it.owner.as_deref(), &it.metadata)).or_else(|| sharing::summary(&lock.held)),
         oldest.map(|holder| ago(&holder.acquired_at)),
         only.map(|holder| format!("in {}", in_words(holder.expires_in_ms))),
         only.map(|holder| holder.fence.0.to_string()),

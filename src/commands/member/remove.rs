@@ -30,8 +30,7 @@ pub(crate) struct RemoveArgs {
     /// other: those that are down first, and the leader last.
     #[arg(value_name = "ID|HOST:PORT", value_parser = parse, required = true)]
     members: Vec<MemberRef>,
-    /// Skip an address that no member has. One that only a successor has is skipped too. Without this option, both are
-    /// errors.
+    /// Skip an address that no member has, or that now belongs to a successor. Without this option, both are errors.
     #[arg(long)]
     missing_ok: bool,
     /// Remove a successor by its address too. That is a member which answers, and has the address of one that was

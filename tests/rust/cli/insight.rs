@@ -34,15 +34,15 @@ fn a_deadlock_of_nested_commands_is_named_once_and_a_pipe_keeps_its_lines() {
     jobs[1].says("waiting for \"a\", held by sh on ");
 
     let waiting = eventually("the deadlock is named", secs(60), || {
-        Some(words(&[api], "waiting")).filter(|ran| ran.stderr.contains("possible deadlock"))
+        Some(words(&[api], "waiting")).filter(|ran| ran.stderr.contains("is a deadlock"))
     });
     assert_eq!(waiting.stdout.lines().count(), 3, "{waiting:?}");
     for shown in [waiting.stderr, terminal.fits("waiting", 0)] {
-        assert_eq!(shown.matches("possible deadlock").count(), 1, "{shown}");
+        assert_eq!(shown.matches("is a deadlock").count(), 1, "{shown}");
         must_contain(&shown, &["holds \"a\"", "holds \"b\"", "(pid ", "lockstead break --fence "]);
     }
     eventually("get names it too", secs(20), || {
-        terminal.fits("get b", 0).starts_with("This is a possible deadlock").then_some(())
+        terminal.fits("get b", 0).starts_with("This is a deadlock").then_some(())
     });
     for line in ["get a", "list --long", "acquire a", "acquire a"] {
         let ran = words(&[api], line);
@@ -53,6 +53,26 @@ fn a_deadlock_of_nested_commands_is_named_once_and_a_pipe_keeps_its_lines() {
     assert!(top.stdout.lines().count() == 2 && top.stdout.ends_with("  a\n"), "{top:?}");
     must_contain(&terminal.fits("top --since 1h", 0), &["refusals", "Counted since "]);
     must_contain(&words(&[api], "top --since 61m").must_exit(2).stderr, &["at most 1h"]);
+}
+
+#[test]
+fn a_chain_names_the_script_of_an_interpreter_and_ends_at_a_pause() {
+    let cluster = Cluster::start(3);
+    let (_, [follower, _]) = cluster.leader_and_others();
+    let api = cluster.api(follower);
+    let folder = tempfile::tempdir().unwrap();
+    let script = folder.path().join("deploy.sh");
+    std::fs::write(&script, "lockstead acquire db --wait 5m; true").unwrap();
+    words(&[api], "pause db --reason freeze").must_exit(0);
+    let _job = start(api, &format!("lockstead exec deploy -- sh {}", script.display()));
+    cluster.wait_until_waiting(1);
+    let _waiter = start(api, "lockstead acquire deploy --wait 5m");
+    let get = eventually("get has the chain", secs(30), || {
+        Some(words(&[api], "get deploy")).filter(|ran| ran.stderr.contains("What blocks"))
+    });
+    must_contain(&get.stderr, &["held by sh deploy.sh on ", "waits for \"db\", which is paused"]);
+    assert!(!get.stdout.contains("deploy.sh"), "a pipe keeps its lines: {get:?}");
+    must_contain(&Terminal::at(&[api]).fits("get db", 1), &["1. sh deploy.sh on ", "(pid "]);
 }
 
 #[test]
