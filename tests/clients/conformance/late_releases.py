@@ -191,6 +191,8 @@ def cross_a_grant(t: Setting, take: str, *, release_begins_first: bool) -> None:
 
     A client may also prevent that, by holding one request back until the other is answered.
     """
+    if take == "lock" and t.language == "rust":
+        raise LeftOut("its guards have no owner, so they share no token with acquire_as")
     link = t.link()
     lock = t.lock()
     client = t.client(link.url, timeout=60)
