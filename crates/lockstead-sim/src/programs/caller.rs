@@ -2,12 +2,12 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use lockstead_core::Fence;
 use lockstead_sim_client::{AcquireError, Client, ClientConfig, Endpoint, Guard, Lock};
 use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 use crate::dice::Dice;
 use crate::judge::{Acquiring, Claimant, Ending, Intent, LABEL, Request, Serial, SharedJudge, UseNumber};
@@ -22,7 +22,7 @@ pub(crate) struct Caller {
     pub(super) judge: SharedJudge,
     client: Client,
     timeout_ms: u64,
-    is_over: Arc<AtomicBool>,
+    is_over: CancellationToken,
 }
 
 /// A request that the judge knows.
@@ -64,7 +64,7 @@ impl Caller {
         world: &World,
         program: usize,
         timeout_ms: u64,
-        is_over: Arc<AtomicBool>,
+        is_over: CancellationToken,
     ) -> impl Future<Output = Self> + use<> {
         let machines = if world.plan.changes_members { world.numbers().collect() } else { world.in_use() };
         let endpoint = |number| format!("http://m{number}:{API_PORT}").parse::<Endpoint>().expect("an address");
@@ -82,7 +82,7 @@ impl Caller {
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.is_over.load(Relaxed)
+        self.is_over.is_cancelled()
     }
 
     pub(crate) fn order(&self, request: Request, intent: Intent) -> Order {
@@ -123,7 +123,8 @@ impl Caller {
         let guard = Arc::new(guard);
         let locks = guard.names().iter().map(|name| lock(name)).collect();
         self.judge.lock().call_is_granted(number, Fence(guard.fence()), locks, Claimant::Guard(Arc::downgrade(&guard)));
-        if timeout(Duration::from_millis(work_ms), guard.lost()).await.is_ok() {
+        let work = timeout(Duration::from_millis(work_ms), guard.lost());
+        if self.is_over.run_until_cancelled(work).await == Some(Ok(())) {
             self.judge.lock().loss_is_heard(number, &guard);
             // Work takes a while to stop, and a late renewal must not revive the guard meanwhile.
             self.pause(500).await;
@@ -133,9 +134,12 @@ impl Caller {
 
     /// Releases a guard, or drops it.
     pub(crate) async fn release(&self, (number, guard): (UseNumber, Guard), manner: Manner) {
-        self.judge.lock().use_ends(number, if guard.is_held() { Ending::Release } else { Ending::ReleaseAfterLoss });
-        if self.dice.percent(70) {
-            manner.drive(guard.release()).await;
+        let ending = if guard.is_held() { Ending::Release } else { Ending::ReleaseAfterLoss };
+        let end = self.judge.lock().use_ends(number, ending);
+        if self.dice.percent(70)
+            && let Some(result) = manner.drive(guard.release()).await
+        {
+            self.judge.lock().end_returns(&end, &result);
         }
     }
 

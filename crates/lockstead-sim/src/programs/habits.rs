@@ -11,6 +11,8 @@ use crate::world::sleep_ms;
 
 /// A lock with this TTL outlasts all faults, so its expiry can't hide that a client has left it behind.
 const LONG_TTL_MS: u64 = 600_000;
+/// A guard with this TTL outlasts any failover.
+pub(super) const LEADER_TTL_MS: u64 = 20_000;
 /// More than one poll.
 const WAIT_MS_MAX: u64 = 8_000;
 /// More than a client admits at first.
@@ -19,6 +21,7 @@ const BURST_MAX: u64 = 80;
 impl Caller {
     pub(super) fn start_habits(self) {
         tokio::spawn(self.clone().keep_serving());
+        tokio::spawn(self.clone().keep_leading());
         for _ in 0..self.dice.within(1..=4) {
             tokio::spawn(self.clone().keep_locking());
         }
@@ -29,7 +32,7 @@ impl Caller {
             tokio::spawn(self.clone().keep_bursting());
         }
         if self.dice.percent(50) {
-            let mut order = self.repeatable_order();
+            let mut order = self.repeatable_order(self.dice.within(1_000..=TTL_MS_MAX));
             order.lock = order.lock.request_id(request_id(order.serial, 0).as_str());
             for _ in 0..self.dice.within(1..=3) {
                 tokio::spawn(self.clone().keep_repeating(order.clone()));
@@ -44,6 +47,16 @@ impl Caller {
             let order = self.private_order(ttl_ms, 0);
             let work_ms = self.dice.within(ttl_ms / 2..=2 * ttl_ms);
             if let Some(held) = self.work_with_guard(&order, 0, Manner::Patient, work_ms).await {
+                self.release(held, Manner::Patient).await;
+            }
+        }
+    }
+
+    /// Holds one lock for as long as it can, as an elected leader does.
+    async fn keep_leading(self) {
+        while self.pause(100).await {
+            let order = self.private_order(LEADER_TTL_MS, 0);
+            if let Some(held) = self.work_with_guard(&order, 0, Manner::Patient, LONG_TTL_MS).await {
                 self.release(held, Manner::Patient).await;
             }
         }
@@ -80,7 +93,7 @@ impl Caller {
     }
 
     async fn keep_owning(self) {
-        let order = self.repeatable_order();
+        let order = self.repeatable_order(self.dice.within(1_000..=TTL_MS_MAX));
         while self.pause(500).await {
             self.work_as_owner(&order, self.any_manner(), self.dice.magnitude(8..=1_000), self.any_manner()).await;
         }
@@ -92,8 +105,10 @@ impl Caller {
         let work = self.work_with_guard(&order, 0, self.any_manner(), self.dice.magnitude(1..=1_000));
         if let Some((number, guard)) = work.await {
             let length_ms = self.any_ttl_ms();
-            self.judge.lock().use_ends(number, Ending::Keep { length_ms });
-            self.any_manner().drive(guard.keep(Duration::from_millis(length_ms))).await;
+            let end = self.judge.lock().use_ends(number, Ending::Keep { length_ms });
+            if let Some(result) = self.any_manner().drive(guard.keep(Duration::from_millis(length_ms))).await {
+                self.judge.lock().end_returns(&end, &result);
+            }
         }
     }
 
@@ -131,10 +146,10 @@ impl Caller {
         self.order(request, Intent { is_private: true, ..self.intent(ttl_ms) })
     }
 
-    pub(crate) fn repeatable_order(&self) -> Order {
+    pub(crate) fn repeatable_order(&self, ttl_ms: u64) -> Order {
         let lock = if self.dice.percent(30) { self.common_locks().remove(0) } else { self.new_lock() };
         let request = Request { locks: vec![lock], ..Request::default() };
-        self.order(request, Intent { is_repeatable: true, ..self.intent(self.dice.within(1_000..=TTL_MS_MAX)) })
+        self.order(request, Intent { is_repeatable: true, ..self.intent(ttl_ms) })
     }
 
     fn common_locks(&self) -> Vec<LockKey> {

@@ -6,16 +6,17 @@ mod caller;
 mod faults;
 mod habits;
 
+use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures::future::join_all;
 use lockstead_core::{Break, Hold, Op};
+use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::caller::Caller;
 #[cfg(test)]
 pub(crate) use self::caller::Manner;
+use self::habits::LEADER_TTL_MS;
 use crate::faults::Damage;
 use crate::report::Topic;
 use crate::script::{GRANT_MS, until, within};
@@ -24,18 +25,19 @@ use crate::trace::{count, note, now};
 use crate::workload::{Client, TTL_MS_MAX, break_of};
 use crate::world::{Route, World, sleep_ms};
 
-/// The length of each half of the calm after the storm.
-const CALM_MS: u64 = 5_000;
+/// The time for which one node is silent. It is longer than most TTLs.
+const DETOUR_MS: u64 = 5_000;
 
 /// The programs of a run. Most runs have none.
 pub(crate) struct Programs {
     world: Rc<World>,
-    is_over: Arc<AtomicBool>,
+    is_over: CancellationToken,
+    calm_end: Cell<u64>,
 }
 
 impl Programs {
     pub(crate) fn start(world: &Rc<World>) -> Self {
-        let programs = Self { world: world.clone(), is_over: Arc::default() };
+        let programs = Self { world: world.clone(), is_over: CancellationToken::new(), calm_end: Cell::new(0) };
         world.programs().for_each(|number| programs.start_on(number));
         programs
     }
@@ -52,7 +54,8 @@ impl Programs {
     pub(crate) async fn calm(&self) {
         let world = &self.world;
         world.judge.lock().begin_calm();
-        sleep_ms(CALM_MS).await;
+        let clean_up_ms = world.judge.lock().clean_up_after_faults_ms();
+        sleep_ms(clean_up_ms + 500).await;
         // After changes of the membership, most endpoints may have no node.
         if world.plan.nodes > 1 && !world.plan.changes_members {
             world.judge.lock().begin_detour();
@@ -62,24 +65,27 @@ impl Programs {
                 let what = faults::silence(world, &mut damage, number, &[faults::one_node(world)]);
                 note(Topic::Cluster, format!("fault: {what}"));
             }
-            sleep_ms(CALM_MS).await;
+            sleep_ms(DETOUR_MS).await;
             damage.undo(world);
         }
         world.judge.lock().end_calm();
+        self.calm_end.set(now());
     }
 
-    /// Checks that each program finds the nodes that work, beside a lasting fault.
+    /// Checks that each program finds the nodes that work beside a lasting fault, for new locks and for an old one.
     pub(crate) async fn check_progress(&self) {
         let since = now();
         for number in self.world.programs() {
             let is_served = || self.world.judge.lock().was_served_since(number, since);
             within(2 * GRANT_MS, &format!("m{number} acquires a lock and renews it"), until(is_served)).await;
+            let has_kept = || self.world.judge.lock().has_kept(number, LEADER_TTL_MS, self.calm_end.get()..since);
+            within(LEADER_TTL_MS, &format!("m{number} renews its lock from before the fault"), until(has_kept)).await;
         }
     }
 
-    /// Lets the callers begin nothing new, and waits until they are done.
+    /// Ends the work of the callers, and waits until they are done.
     pub(crate) async fn finish(&self) {
-        self.is_over.store(true, Relaxed);
+        self.is_over.cancel();
         until(|| self.world.judge.lock().are_programs_idle()).await;
     }
 

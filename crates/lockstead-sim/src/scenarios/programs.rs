@@ -1,33 +1,61 @@
 //! Programs that use the real client.
 
-use std::sync::Arc;
-
+use futures::future::join;
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::programs::{Caller, Manner};
 use crate::trace::has_line;
+use crate::workload::owner_of;
 use crate::world::Route;
 
-#[test]
-fn an_owner_gets_no_token_whose_release_was_answered_while_the_grant_lay_unread() {
+/// Sets the time that is added to each packet which the program sends from now on.
+type Delay = Box<dyn Fn(u64) + Send + Sync>;
+
+/// Plays a program, 15 ms away from one node, in which an owner gets its hold again. None of its calls may fail.
+fn play_owner<F: Future<Output = ()> + Send>(work: impl FnOnce(Caller, Delay) -> F + Send + 'static) {
     play(Plan { programs: 1, latency_ms: 15, ..Plan::plain(1) }, async |stage| {
         let program = stage.world.programs().start;
-        let caller = Caller::connect(&stage.world, program, 10_000, Arc::default());
+        let caller = Caller::connect(&stage.world, program, 10_000, CancellationToken::new());
         let net = stage.world.net.clone();
+        let delay = Box::new(move |delay_ms| net.change_link(program, 1, |link| link.delay_ms = delay_ms));
         let (done, is_done) = oneshot::channel();
         let main = async move {
-            let caller = caller.await;
-            let order = caller.repeatable_order();
-            net.change_link(program, 1, |link| link.delay_ms = 300);
-            caller.work_as_owner(&order, Manner::Patient, 10, Manner::Drops { after_ms: 5 }).await;
-            // The next acquire passes the release, and its caller reads the grant after that has been answered.
-            net.change_link(program, 1, |link| link.delay_ms = 0);
-            caller.work_as_owner(&order, Manner::Stalls { after_ms: 50, length_ms: 500 }, 10, Manner::Patient).await;
+            work(caller.await, delay).await;
             done.send(()).unwrap();
         };
         stage.world.start_program(program, Route::Direct, Box::pin(main));
         is_done.await.unwrap();
         assert!(has_line(|line| line.ends_with("is renewed")) && !has_line(|line| line.contains(" fails: ")));
+    });
+}
+
+#[test]
+fn an_owner_gets_no_token_whose_release_was_answered_while_the_grant_lay_unread() {
+    play_owner(|caller, delay| async move {
+        let order = caller.repeatable_order(4_000);
+        delay(300);
+        caller.work_as_owner(&order, Manner::Patient, 10, Manner::Drops { after_ms: 5 }).await;
+        // The next acquire passes the release, and its caller reads the grant after that has been answered.
+        delay(0);
+        caller.work_as_owner(&order, Manner::Stalls { after_ms: 50, length_ms: 500 }, 10, Manner::Patient).await;
+    });
+}
+
+#[test]
+fn an_owner_gets_no_token_that_was_released_while_its_acquire_cancelled_a_copy() {
+    play_owner(|caller, delay| async move {
+        let order = caller.repeatable_order(4_000);
+        let first = order.lock.acquire_as(owner_of(order.serial).as_str()).await.unwrap();
+        // The first copy is stuck. The second is sent after a second, and the cancel follows two round trips later.
+        delay(5_000);
+        let release = async {
+            sleep_ms(100).await;
+            delay(0);
+            sleep_ms(1_000).await;
+            order.lock.release(first.token()).await.unwrap();
+        };
+        join(caller.work_as_owner(&order, Manner::Patient, 500, Manner::Patient), release).await;
     });
 }

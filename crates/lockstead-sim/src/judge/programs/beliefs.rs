@@ -1,11 +1,13 @@
 //! The checks of what guards and leases tell their programs, in each millisecond.
 
+use std::ops::Range;
 use std::sync::Weak;
 
 use lockstead_core::{Cooldown, Fence, LockKey};
 use lockstead_sim_client::{Guard, Lease, LostReason};
 
 use super::calls::Call;
+use super::ends::End;
 use super::{Ending, UseNumber};
 use crate::judge::{Judge, fit, serial_of, short};
 use crate::report::{Rule, Seconds};
@@ -60,10 +62,20 @@ impl Judge {
     }
 
     /// Notes that a caller has stopped its work, and is about to end its hold.
-    pub(crate) fn use_ends(&mut self, number: UseNumber, ending: Ending) {
+    pub(crate) fn use_ends(&mut self, number: UseNumber, ending: Ending) -> End {
         let belief = self.programs.beliefs.remove(&number).expect("an open use");
         self.say(belief.call.serial, &format!("is done with {}: {ending:?}", short(belief.fence)));
         self.note_ending(belief.call.serial, belief.fence, ending);
+        End { call: belief.call, fence: belief.fence, ending, began: now(), until: belief.until }
+    }
+
+    /// Whether a program has asked for a guard with this TTL before a time, and has renewed it after that time.
+    pub(crate) fn has_kept(&self, program: usize, ttl_ms: u64, time: Range<u64>) -> bool {
+        self.programs.beliefs.values().any(|Belief { call, until, .. }| {
+            let is_the_guard =
+                call.intent.program == program && call.intent.ttl_ms == ttl_ms && call.began < time.start;
+            is_the_guard && *until > time.end + ttl_ms
+        })
     }
 
     pub(super) fn check_beliefs(&mut self, program: usize, rate: u64) {
@@ -134,6 +146,9 @@ impl Judge {
 
     fn check_guard(&self, belief: &mut Belief, guard: &Guard) {
         let serial = belief.call.serial;
+        if guard.is_held() == guard.lease().valid_for().is_zero() || guard.is_held() == guard.lost_reason().is_some() {
+            self.blame(Rule::Losses, serial, "disagrees with its own lease about whether it is held");
+        }
         let Some(reason) = guard.lost_reason() else {
             if belief.lost_at.is_some() || belief.has_heard_loss {
                 self.blame(Rule::Losses, serial, "is held after it was lost");

@@ -1,10 +1,11 @@
 //! The checks of the real client. The judge sees only what a program sees, and never a request on the wire.
 //!
 //! A *use* of a lock is one acquire, which `calls.rs` checks, and then the time with its grant, which `beliefs.rs`
-//! checks. `orphans.rs` checks that no hold outlasts its use.
+//! checks. `ends.rs` checks the result of its release or keep, and `orphans.rs` that no hold outlasts it.
 
 mod beliefs;
 mod calls;
+mod ends;
 mod orphans;
 
 use std::collections::BTreeMap;

@@ -28,6 +28,8 @@ pub(super) struct Fate {
     granted_at: u64,
     /// The hold that its caller has used, and how that has ended.
     used: Option<(Fence, Ending)>,
+    /// The last hold that a release has ended.
+    pub(super) released: Option<Fence>,
     /// A hold that no cancel was sure to prevent.
     uncancelled: Option<Fence>,
     /// The client must not end its holds, or can't.
@@ -37,7 +39,16 @@ pub(super) struct Fate {
 impl Fate {
     pub(super) fn new(intent: Intent, term: u64, can_be_cancelled: bool) -> Self {
         let may_stay = intent.is_repeatable;
-        Self { term, can_be_cancelled, ended_at: None, granted_at: 0, used: None, uncancelled: None, may_stay }
+        Self {
+            term,
+            can_be_cancelled,
+            ended_at: None,
+            granted_at: 0,
+            used: None,
+            released: None,
+            uncancelled: None,
+            may_stay,
+        }
     }
 
     pub(super) fn end_use(&mut self) {
@@ -74,10 +85,13 @@ impl Programs {
         }
     }
 
-    pub(in crate::judge) fn note_end(&self, hold: &Hold, reason: DropReason) {
-        let orphaned_at = self.fates.get(&serial_of(&hold.metadata)).and_then(|fate| fate.orphaned_at(hold));
+    pub(in crate::judge) fn note_end(&mut self, hold: &Hold, reason: DropReason) {
+        let Some(fate) = self.fates.get_mut(&serial_of(&hold.metadata)) else { return };
+        if reason == DropReason::Released {
+            fate.released = Some(hold.fence);
+        }
         let is_by_client = matches!(reason, DropReason::Released | DropReason::GivenBack);
-        if is_by_client && orphaned_at.is_some_and(|at| now() > at + BACKGROUND_MS) {
+        if is_by_client && fate.orphaned_at(hold).is_some_and(|at| now() > at + BACKGROUND_MS) {
             count(Rare::LateCleanUp);
         }
     }
@@ -106,13 +120,21 @@ impl Judge {
             let serial = serial_of(&hold.metadata);
             let Some(since) = self.programs.fates[&serial].orphaned_at(hold) else { continue };
             let had_faults = !self.is_calm_since(self.requests[serial].facts.made_at);
-            // The releases of a burst take turns.
-            let bound_ms = 4 * self.request_ms() + if had_faults { BACKGROUND_MS } else { 0 };
+            let bound_ms = if had_faults { self.clean_up_after_faults_ms() } else { self.clean_up_ms() };
             if now() > since + bound_ms && self.is_clear_for(bound_ms) {
                 let what = format!("has left {} to nobody since {}", short(hold.fence), Seconds(since));
                 self.blame(Rule::NoGhostHolds, serial, &what);
             }
         }
+    }
+
+    /// The time of several requests, because the releases of a burst take turns.
+    pub(super) fn clean_up_ms(&self) -> u64 {
+        4 * self.request_ms()
+    }
+
+    pub(crate) fn clean_up_after_faults_ms(&self) -> u64 {
+        self.clean_up_ms() + BACKGROUND_MS
     }
 
     pub(crate) fn holds_of_programs(&self) -> impl Iterator<Item = &Hold> {
