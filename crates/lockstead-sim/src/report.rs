@@ -101,7 +101,7 @@ pub enum Rule {
     Progress,
     /// No node stops by itself, unless it was removed or wiped.
     NoExit,
-    /// Nothing panics.
+    /// Nothing panics, and no leader's second check fails.
     NoPanic,
 }
 

@@ -74,7 +74,6 @@ pub(crate) fn note(topic: Topic, text: String) {
 }
 
 /// Whether a line so far is like this.
-#[cfg(test)]
 pub(crate) fn has_line(is_so: impl Fn(&str) -> bool) -> bool {
     with(|record| record.lines.iter().any(|line| is_so(&line.text))) == Some(true)
 }
