@@ -28,7 +28,7 @@ pub(crate) struct Account {
 /// The cycles that these chains begin with, each once. Every lock of a cycle has it, rotated and perhaps cut short.
 pub(crate) fn cycles<'a>(chains: impl Iterator<Item = &'a [Blocker]>) -> Vec<&'a [Blocker]> {
     let mut all: Vec<_> = chains.filter(|chain| is_cycle(chain)).collect();
-    all.sort_by_key(|chain| Reverse(chain.len()));
+    all.sort_by_key(|chain| Reverse((chain[0].certain, chain.len())));
     let mut cycles: Vec<&[Blocker]> = Vec::new();
     let is_same = |a: &Blocker, b: &Blocker| {
         a.fence == b.fence && a.name.is_some() && (&a.name, &a.owner, &a.metadata) == (&b.name, &b.owner, &b.metadata)

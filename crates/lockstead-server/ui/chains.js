@@ -141,7 +141,13 @@ export function chainEnd(chain, ageMs) {
         ".",
       ),
     ];
+  // A cycle that is not flagged yet repeats a holder.
+  const goesRound =
+    !last.possible_deadlock &&
+    last.fence !== null &&
+    chain.slice(0, -1).some((link) => link.fence === last.fence);
   const isEnd =
+    !goesRound &&
     last.certain &&
     last.name !== null &&
     chain.length > 1 &&

@@ -23,8 +23,8 @@ const LASTING_MS: u64 = 5_000;
 const LASTING_AMONG_SEVERAL_MS: u64 = 60_000;
 /// The ages of holds and of waits come from different clocks, and may be this far off.
 const AGE_SLACK_MS: u64 = 1_000;
-/// The most passes over the waits. Each strikes off at least the end of every chain, and a chain that is left over has no
-/// cycle.
+/// The most passes over all waits, each of which strikes off the end of every chain. If chains are longer, the search goes on
+/// with only the waits that are on cycles, for as many passes.
 const PASSES_MAX: usize = 32;
 
 /// Who blocks whom in a [`Survey`].
@@ -128,18 +128,21 @@ impl<'a> Graph<'a> {
     fn stuck_steps(&self, weakest: Proof) -> Vec<Option<Step>> {
         let waits = &self.survey.waits;
         let mut is_stuck: Vec<_> = waits.iter().map(|wait| !wait.is_standby && wait.waiting_ms >= LASTING_MS).collect();
-        let mut steps: Vec<Option<Step>> = Vec::new();
-        for _ in 0..PASSES_MAX {
+        for pass in 1..=2 * PASSES_MAX {
             let ties = self.best_ties(|tie| tie.proof <= weakest && is_stuck[tie.wait]);
-            let step = |at| self.step(at, |queue| self.stuck_in(queue, at, &ties, &is_stuck));
-            steps = is_stuck.iter().enumerate().map(|(at, is_stuck)| is_stuck.then(|| step(at)).flatten()).collect();
+            let step = |at: usize| {
+                let step = self.step(at, |queue| self.stuck_in(queue, at, &ties, &is_stuck))?;
+                Some(Step { is_surely_stuck: weakest == Proof::Known, ..step })
+            };
+            let steps: Vec<_> = (0..waits.len()).map(|at| is_stuck[at].then(|| step(at)).flatten()).collect();
             let still_stuck: Vec<_> = steps.iter().map(Option::is_some).collect();
-            if std::mem::replace(&mut is_stuck, still_stuck) == is_stuck {
-                steps.iter_mut().flatten().for_each(|step| step.is_surely_stuck = weakest == Proof::Known);
-                break;
+            if still_stuck == is_stuck {
+                return steps;
             }
+            is_stuck =
+                if pass == PASSES_MAX { cycles_in(&steps).iter().map(Option::is_some).collect() } else { still_stuck };
         }
-        steps
+        vec![None; waits.len()]
     }
 
     /// The step of a wait, if `blocked_in` finds a blocker on one of its locks or, for a pool, on all.
@@ -182,12 +185,16 @@ impl<'a> Graph<'a> {
     /// The step of a wait that is not stuck.
     fn plain_step(&self, at: usize, ties: &HashMap<Fence, Tie>) -> Option<Step> {
         self.step(at, |queue| {
-            let load = queue.load.with(self.survey.waits[at].acquire.terms().share);
+            let share = self.survey.waits[at].acquire.terms().share;
+            let load = queue.load.with(share);
             if load.fits() {
                 return Some((Blocker::EarlierWait(self.earlier_in_the_way(queue, at, load, |_| true)?), None));
             }
-            let oldest = queue.holds.clone().next()?;
-            Some((Blocker::Hold(oldest), ties.get(&self.survey.holds[oldest].fence).copied()))
+            // Any holder of a semaphore can make room, so one that waits for nothing is the better answer.
+            let tie_of = |hold: usize| ties.get(&self.survey.holds[hold].fence).copied();
+            let running = queue.holds.clone().find(|it| tie_of(*it).is_none()).filter(|_| share.limit() > Some(1));
+            let hold = running.or_else(|| queue.holds.clone().next())?;
+            Some((Blocker::Hold(hold), tie_of(hold)))
         })
     }
 

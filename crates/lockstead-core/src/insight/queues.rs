@@ -46,7 +46,7 @@ pub struct QueueReport {
     pub longest_wait_ms: u64,
     /// How many possible deadlocks these locks are part of.
     pub cycles: u64,
-    /// Possible deadlocks first, locks with only standbys last, and else as in [`Waits::shown`].
+    /// Deadlocks and then possible ones first, locks with only standbys last, and else as in [`Waits::shown`].
     pub shown: Vec<QueueSummary>,
 }
 
@@ -111,6 +111,7 @@ struct Row<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     InCycle,
+    InGuessedCycle,
     Waiting,
     OnlyStandbys,
 }
@@ -163,18 +164,25 @@ impl Chains {
         let counted = || waits.iter().copied().filter(is_counted);
         let (waiting, standbys) = (counted().count(), counted().filter(|at| all[*at].is_standby).count());
         let oldest = counted().find(|at| !all[*at].is_standby).or_else(|| counted().next())?;
-        let (rank, first) = match counted().find(|at| self.cycles[*at].is_some()) {
+        let in_cycles = counted().filter(|at| self.cycles[*at].is_some());
+        let (rank, first) = match in_cycles.min_by_key(|at| self.is_guessed_cycle(*at)) {
+            Some(first) if self.is_guessed_cycle(first) => (Rank::InGuessedCycle, first),
             Some(first) => (Rank::InCycle, first),
             None => (if standbys < waiting { Rank::Waiting } else { Rank::OnlyStandbys }, oldest),
         };
         Some(Row { lock, rank, oldest, first, waiting: waiting as u64, standbys: standbys as u64 })
     }
 
-    /// Follows the steps from a wait, until they end, come round, or leave what the caller may read.
+    /// Follows the steps from a wait, until they end, come round, or leave what the caller may read. A known cycle
+    /// that is not flagged yet repeats its first holder, so that its last one is not taken for an end.
     fn chain(&self, first: usize, may_read: &impl Fn(&LockKey) -> bool) -> Vec<Link> {
         let (mut chain, mut passed, mut cursor) = (Vec::new(), Vec::new(), Some(first));
         let mut is_certain = true;
-        while let Some(at) = cursor.filter(|at| !passed.contains(at) && chain.len() < LINKS_MAX) {
+        while let Some(at) = cursor.filter(|_| chain.len() < LINKS_MAX) {
+            let may_repeat = is_certain && self.cycles[at].is_none();
+            if passed.contains(&at) && !may_repeat {
+                break;
+            }
             if let Some(paused) = self.survey.pause_of(at).filter(|_| at != first && self.cycles[at].is_none()) {
                 if is_certain {
                     self.end_at_pause(&mut chain, at, Some(paused).filter(|it| may_read(it)));
@@ -201,16 +209,18 @@ impl Chains {
                     (None, &acquire.owner, &acquire.metadata)
                 }
             };
-            // A chain that has entered a cycle from outside comes round to that holder through another waiter.
-            if let Some(same) = chain.iter_mut().find(|link: &&mut Link| hold.is_some() && link.hold == hold) {
-                if hidden.is_in_cycle {
-                    same.is_in_cycle = true;
-                    same.extras = hidden.extras;
+            let labels = labels.only(&LINK_LABELS);
+            let link = Link { lock: Some(lock.clone()), hold, owner: owner.clone(), labels, ..hidden };
+            if let Some(same) = chain.iter().position(|it| hold.is_some() && it.hold == hold && it.lock == link.lock) {
+                // A chain that has entered a cycle from outside comes round to that holder through another waiter.
+                if link.is_in_cycle {
+                    chain[same] = link;
+                } else if may_repeat {
+                    chain.push(link);
                 }
                 break;
             }
-            let labels = labels.only(&LINK_LABELS);
-            chain.push(Link { lock: Some(lock.clone()), hold, owner: owner.clone(), labels, ..hidden });
+            chain.push(link);
             passed.push(at);
             cursor = next;
             is_certain &= is_known;

@@ -142,6 +142,31 @@ fn the_end_of_a_chain_says_why_no_program_is_there() {
     assert_eq!(end("9 note B pause"), Some(LinkExtra::WaitsForPaused(lock_key("B"))));
 }
 
+const KNOWN_CYCLE: &str = "p holds A; q holds B; p waits B has=1; q waits A has=2";
+
+#[test]
+fn a_chain_does_not_end_at_a_holder_that_surely_waits() {
+    assert_eq!(chains(KNOWN_CYCLE, 2_000), ["B: B=q A=p B=q", "A: A=p B=q A=p"]);
+    let semaphore = "p holds S of=2; r holds S of=2; q holds B; q waits S of=2 has=3; p waits B has=1";
+    assert_eq!(chains(semaphore, 9_000), ["S: S=r", "B: B=q S=r"]);
+}
+
+#[test]
+fn a_cycle_through_a_hold_of_several_locks_names_the_one_that_it_waits_for() {
+    let lines = "p holds A+B; q holds C; p waits C has=1; q waits B has=2; z waits A";
+    assert_eq!(chains(lines, 9_000)[2], "A: A=p C=q! B=p!");
+}
+
+#[test]
+fn a_deadlock_comes_before_older_guesses_and_stays_a_fact_beside_a_long_chain() {
+    let guess = "r holds C; s holds D; r waits D; s waits C";
+    assert_eq!(chains(&format!("{guess}; p holds A; p waits A has=3"), 9_000)[0], "A: A=p!");
+    let holds = (3..80).map(|fence| format!("r holds L{fence}"));
+    let waits = (4..80).map(|fence| format!("r waits L{} has={fence}", fence - 1));
+    let lines = format!("{KNOWN_CYCLE}; {}", holds.chain(waits).collect::<Vec<_>>().join(";"));
+    assert_eq!((cycles(&lines, 9_000), certainty(&lines)), (1, vec![true; 2]));
+}
+
 #[test]
 fn a_waiter_counts_between_its_polls() {
     let script = play("p holds A; 2 acquire - A wait=500 rid=a continued; time 600");

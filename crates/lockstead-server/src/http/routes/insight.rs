@@ -101,7 +101,7 @@ struct Queue {
     /// How many of its waiters are standbys.
     standbys: u64,
     /// Who blocks its first waiter that is no standby, and who blocks that one in turn: at most 32 links. Far down a long
-    /// list it is empty.
+    /// list it is empty. A cycle that has not lasted yet may repeat a link.
     chain: Vec<Blocker>,
     /// Set while the lock is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
