@@ -129,15 +129,24 @@ impl<N: Node> Routes<N> {
         let document = Bytes::from(document.to_string());
         let route = Route { path: DOCUMENT_PATH, need: Need::Nothing };
         self.mount(route, get(async || ([(CONTENT_TYPE, JSON)], document)));
-        let patterns = self.patterns;
+        let methods: Arc<[(&'static str, String)]> =
+            self.patterns.iter().map(|pattern| (*pattern, self.methods_of(pattern))).collect();
         let wrong_method = move |State(shared): State<Arc<Shared<N>>>, path: MatchedPath, request: Request| async move {
-            let matched =
-                patterns.into_iter().find(|pattern| *pattern == path.as_str()).map(MatchedRoute).map(Extension);
-            let error =
-                ErrorBody::new(ErrorCode::MethodNotAllowed, "this path takes other methods, see the header allow");
+            let known = methods.iter().find(|(pattern, _)| *pattern == path.as_str());
+            let matched = known.map(|&(pattern, _)| Extension(MatchedRoute(pattern)));
+            let allowed = known.map_or("another", |(_, allowed)| allowed.as_str());
+            let message = format!("this path doesn't take this method: use {allowed}");
+            let error = ErrorBody::new(ErrorCode::MethodNotAllowed, message);
             (matched, Refused::from(check_site_and_cluster(&shared, &request).err().unwrap_or(error)))
         };
         self.router.method_not_allowed_fallback(wrong_method).fallback(not_found::<N>).with_state(self.shared)
+    }
+
+    /// The methods of a path, as in `GET or POST`. The document leaves out only files, and Terraform's route, which
+    /// checks the method itself.
+    fn methods_of(&self, path: &str) -> String {
+        let Some(operations) = self.paths.get(path).and_then(Value::as_object) else { return "GET".to_owned() };
+        operations.keys().map(|verb| verb.to_ascii_uppercase()).collect::<Vec<_>>().join(" or ")
     }
 }
 
@@ -234,7 +243,15 @@ async fn not_found<N: Node>(State(shared): State<Arc<Shared<N>>>, request: Reque
         // The URL is relative, so that it works behind a proxy with a path prefix.
         return Ok(Redirect::temporary("ui").into_response());
     }
-    let error = ErrorBody::new(ErrorCode::NotFound, "there is no such path");
+    let advice = if request.uri().path().contains("/lock") {
+        "A lock's name is not part of the path: use GET /v1/locks/list, GET /v1/locks/get?name=NAME or \
+         POST /v1/locks/acquire"
+    } else {
+        "The web page is at /ui"
+    };
+    let message =
+        format!("there is no such path: {DOCUMENT_PATH} lists all paths, and /readyz is the health check. {advice}");
+    let error = ErrorBody::new(ErrorCode::NotFound, message);
     Err(check_site_and_cluster(&shared, &request).err().unwrap_or(error).into())
 }
 
