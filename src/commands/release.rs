@@ -29,12 +29,13 @@ pub(crate) struct ReleaseArgs {
 pub(crate) fn run(args: ReleaseArgs) -> Result<Exit, Failure> {
     let ReleaseArgs { name, token, api } = args;
     let token = find_token(token)?;
+    let malformed = loss::of_malformed_token(&token);
     block_on(async move {
         let reply = ask(&api, client(&api.nodes)?.release(&name, token)).await?;
         let (message, exit) = match reply.outcome {
             ReleaseOutcome::Released => (format!("released {}", quoted(&name)), Exit::Done),
             ReleaseOutcome::NotHolder => {
-                let why = loss::in_refusal(&reply.body).unwrap_or_default();
+                let why = loss::in_refusal(&reply.body).or(malformed).unwrap_or_default();
                 (format!("{} is not held with this token{why}", quoted(&name)), Exit::Lost)
             }
         };

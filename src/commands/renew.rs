@@ -44,7 +44,7 @@ pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let request = Renew { name, claim, ttl, done: false };
     block_on(async move {
         let reply = ask(&api, client(&api.nodes)?.renew(&request)).await?;
-        let exit = report(&request.name, &reply);
+        let exit = report(&request, &reply);
         if api.json {
             print(&reply.body).await?;
         }
@@ -52,10 +52,11 @@ pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
     })
 }
 
-fn report(name: &str, reply: &Reply<RenewOutcome>) -> Exit {
-    let name = quoted(name);
+fn report(request: &Renew, reply: &Reply<RenewOutcome>) -> Exit {
+    let name = quoted(&request.name);
     let RenewOutcome::Renewed(renewed) = &reply.outcome else {
-        let why = loss::in_refusal(&reply.body).unwrap_or_default();
+        let malformed = if let Claim::Token(token) = &request.claim { loss::of_malformed_token(token) } else { None };
+        let why = loss::in_refusal(&reply.body).or(malformed).unwrap_or_default();
         say(&format!("{name} is not held with this token or owner{why}"));
         return Exit::Lost;
     };

@@ -1,7 +1,8 @@
 //! The reason why a hold is over, for the messages of those who still counted on it.
 
 use lockstead_client::Client;
-use lockstead_client::api::{PastHold, Refusal};
+use lockstead_client::api::{PastHold, Refusal, Secret};
+use lockstead_core::Token;
 use tokio::time::timeout;
 
 use super::blockers::LOOK_UP_TIME_MAX;
@@ -14,6 +15,14 @@ const HOLDS_MAX: u32 = 100;
 pub(crate) fn in_refusal(body: &[u8]) -> Option<String> {
     let Refusal { body, more, .. } = serde_json::from_slice(body).ok()?;
     more.ended.map(|_| format!(": {}", body.error.message))
+}
+
+/// As [`in_refusal`], for a string that doesn't have the form of a token. The string is not shown, because it may
+/// contain a secret.
+pub(crate) fn of_malformed_token(token: &Secret) -> Option<String> {
+    let why = ": this is not a lock token, so nothing was changed. Give the 32 lower-case hex digits that `lockstead \
+               acquire` printed on stdout, and not the fence";
+    Token::parse(token.as_str()).is_none().then(|| why.to_owned())
 }
 
 /// As in `"deploy" was broken: stuck (at …, with the key ops)`; `None` unless the hold has expired or was broken.

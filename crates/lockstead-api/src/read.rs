@@ -17,6 +17,8 @@ use crate::{
     DELAY_MS_MAX, KEY_MS_MAX, NAMES_WAIT_MS_MAX, NODE_ID_MAX, OVERDUE_AFTER_MS_MAX, QUEUED_MS_MAX, WAIT_MS_MAX,
 };
 
+const SEND_THE_TOKEN: &str = "send the grant's token, the string in the field `token` of the acquire's response";
+
 /// Reads a body, and has `check` make of it what the server works with; `check` names the field that is wrong, if one
 /// is. An empty body counts as `{}`, `null` as a missing field. `ttl_ms_max` is the longest TTL that the server grants.
 ///
@@ -62,7 +64,11 @@ fn explain<B: DeserializeOwned>(body: &[u8], error: &serde_json::Error, ttl_ms_m
 
 fn missing(field: &str, ttl_ms_max: u64) -> ErrorBody {
     let mut body = wrong(field, ttl_ms_max);
-    body.error.message.push_str(" (required)");
+    if field == "token" {
+        body.error.message = format!("token is required: {SEND_THE_TOKEN}");
+    } else {
+        body.error.message.push_str(" (required)");
+    }
     body
 }
 
@@ -111,6 +117,9 @@ fn unknown_field(field: &str, text: &str) -> ErrorBody {
     let mut body = ErrorBody::new(ErrorCode::InvalidField, format!("unknown field {field:?}"));
     let known = text.rsplit_once(", expected").map(|(_, names)| names.split('`').skip(1).step_by(2));
     body.error.allowed = known.map(|names| names.collect::<Vec<_>>().join(", "));
+    if matches!(field, "owner" | "fence") && text.contains("`token`") {
+        body.error.message = format!("unknown field {field:?}: {SEND_THE_TOKEN}");
+    }
     body.error.field = Some(field.to_owned());
     body
 }
@@ -178,7 +187,11 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "force" => (ErrorCode::InvalidField, "the id of the cluster, 32 hex digits".to_owned()),
         _ => (ErrorCode::InvalidField, "of another kind".to_owned()),
     };
-    ErrorBody::field(code, field, allowed)
+    let mut body = ErrorBody::field(code, field, allowed);
+    if field == "token" {
+        body.error.message = format!("{SEND_THE_TOKEN}, and not its fence. A renewal takes either token or owner");
+    }
+    body
 }
 
 #[cfg(test)]

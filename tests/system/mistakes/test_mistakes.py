@@ -64,3 +64,31 @@ def test_an_unknown_path_names_known_ones(node, path):
 )
 def test_a_wrong_method_names_the_right_one(node, path, body, method):
     assert refusal(node, path, body, 405, "method_not_allowed").endswith(f"use {method}")
+
+
+@pytest.mark.parametrize(
+    ("call", "fields", "code"),
+    [
+        ("release", {}, "invalid_token"),
+        ("release", {"token": 42}, "invalid_token"),
+        ("release", {"owner": "me"}, "invalid_field"),
+        ("renew", {}, "invalid_token"),
+        ("renew", {"fence": 42}, "invalid_field"),
+    ],
+)
+def test_a_missing_token_is_asked_for(node, call, fields, code):
+    assert "send the grant's token" in refusal(node, f"/v1/locks/{call}", {"name": "held", **fields}, 400, code)
+
+
+@pytest.mark.parametrize("call", ["release", "renew"])
+@pytest.mark.parametrize(("token", "is_malformed"), [("1798673507495001", True), ("null", True), ("a" * 32, False)])
+def test_a_malformed_token_is_called_so(node, call, token, is_malformed):
+    body = {"name": "held", "token": token}
+    (batched,) = node.ok("/v1/locks/batch", {"operations": [{call: body}]})["answers"]
+    for message in (
+        batched["body"]["error"]["message"],
+        refusal(node, f"/v1/locks/{call}", body, 409, "not_holder"),
+        said(node, f"{call} held --token {token}", 76),
+    ):
+        assert ("not a lock token" in message) == is_malformed
+        assert token not in message

@@ -29,6 +29,11 @@ impl<N: Locks> Shared<N> {
 
     /// The `not_holder` that says how the hold ended. `None` if this node doesn't know, or has searched too often.
     pub(super) fn why_not_holder_now(&self, by: &Caller, claim: &Claim) -> Option<Refusal> {
+        if claim.has_malformed_token() {
+            let message = "this is not a lock token, so nothing was changed: send the grant's token, which has 32 \
+                           lower-case hex digits, and not its fence";
+            return Some(Refusal::from(ErrorBody::new(ErrorCode::NotHolder, message)));
+        }
         if !self.gate.may_search_history() {
             return None;
         }
