@@ -9,7 +9,7 @@ use lockstead_client::{
 use tokio::time::{sleep, timeout};
 
 use crate::holders::{blockers, hints, labels, notes, refused_line, scripts, sharing};
-use crate::options::{ApiArgs, Nodes, TermsArgs, client, duration};
+use crate::options::{self, ApiArgs, Nodes, TermsArgs, client, duration};
 use crate::output::{Exit, Failure, format_duration, quoted, say, stdout};
 use crate::runtime::{block_on, interrupted, print, print_refusal};
 
@@ -131,6 +131,9 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
                 print(&reply.body).await?;
             }
             say(&refused_line(&request.name, &given_terms, &refused));
+            if !may_wait && matches!(refused, NotAcquired::Held(_)) && options::timeout::is_given(0) {
+                say(options::timeout::HINT);
+            }
             Ok(match refused {
                 NotAcquired::Held(InTheWay { hold_off_ms: 0, .. }) => Exit::Busy,
                 _ => Exit::Refused,

@@ -14,6 +14,7 @@ pub(crate) mod node_id;
 mod prefix;
 pub(crate) mod schedule;
 mod terms;
+pub(crate) mod timeout;
 mod token;
 
 pub(crate) use backend::{Backend, BackendArgs};

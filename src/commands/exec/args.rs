@@ -17,8 +17,8 @@ use super::retry::Earlier;
 use super::rewind::Bookmark;
 use super::schedule::Turn;
 use crate::holders::labels;
-use crate::options::{Backend, BackendArgs, FileArgs, TermsArgs, duration};
-use crate::output::{Exit, Failure, quoted, say};
+use crate::options::{Backend, BackendArgs, FileArgs, TermsArgs, duration, timeout};
+use crate::output::{Exit, Failure, Screen, quoted, say};
 
 pub(crate) const AFTER_HELP: &str = "\
 The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
@@ -27,6 +27,8 @@ processes that it started may finish under the lock: see --drain.
 
 With --schedule it also gets LOCKSTEAD_PERIOD, the start of its period in UTC. Exit code 0 marks that period as done, \
 unless the command was interrupted or its processes had to be stopped.
+
+--wait limits the wait for the lock, and --max-time limits the command. --timeout limits neither.
 
 SIGTERM goes to each process of the job, once. SIGINT and SIGQUIT go to the command's process group, and SIGHUP, \
 SIGUSR1 and SIGUSR2 to the command alone.
@@ -215,6 +217,32 @@ impl ExecArgs {
             if is_given && self.schedule.is_none() {
                 say(&format!("warning: {option} has no effect without --schedule"));
             }
+        }
+    }
+
+    /// Explains a `--timeout` that stands alone, but only on a terminal. It may well be correct, and cron would mail the
+    /// hint after every run.
+    pub(super) fn explain_timeout_at_the_start(&self) {
+        if self.explains_timeout_early() {
+            self.explain_timeout();
+        }
+    }
+
+    /// Explains `--timeout` after the message that the lock is held, unless the start has done so.
+    pub(super) fn explain_timeout_after_a_refusal(&self) {
+        if !self.explains_timeout_early() {
+            self.explain_timeout();
+        }
+    }
+
+    fn explains_timeout_early(&self) -> bool {
+        self.max_time.is_none() && Screen::of_stderr().is_some()
+    }
+
+    fn explain_timeout(&self) {
+        let may_wait = self.wait.length() != Some(Duration::ZERO) || (self.repeat && self.schedule.is_some());
+        if !may_wait && !self.quiet && timeout::is_given(self.command.len()) {
+            say(&format!("{}. To limit the command's time, use --max-time", timeout::HINT));
         }
     }
 

@@ -71,6 +71,7 @@ pub(super) async fn take(
             let who = hold(files, &args.name).map_or(refusal, |hold| held_line(&hold));
             let line = format!("{}{} is not free: {who}", none_is_free(&args.terms), quoted(&args.name));
             let exit = refusal::busy(args, &line);
+            args.explain_timeout_after_a_refusal();
             warn_of_leftovers(files, &names);
             return Ok(ControlFlow::Break(exit));
         }

@@ -69,6 +69,7 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let args = &args.clone().with_name_of_pool()?;
     args.warn_if_the_name_is_missing();
     args.warn_if_the_schedule_is_missing();
+    args.explain_timeout_at_the_start();
     args.check_use_of_file()?;
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;

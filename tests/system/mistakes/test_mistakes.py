@@ -92,3 +92,23 @@ def test_a_malformed_token_is_called_so(node, call, token, is_malformed):
     ):
         assert ("not a lock token" in message) == is_malformed
         assert token not in message
+
+
+@pytest.mark.parametrize(
+    "line", ["exec held --timeout 1m -- true", "--timeout=10s exec held true", "acquire held --timeout 1m"]
+)
+def test_a_refusal_with_a_timeout_names_wait(node, line):
+    message = said(node, line, 75)
+    assert "use --wait" in message
+    assert ("use --max-time" in message) == ("exec" in line)
+
+
+def test_a_timeout_is_explained_on_a_terminal(node):
+    assert "use --max-time" in said_on_a_terminal(node, "exec free --timeout 1m -- true")
+
+
+def test_a_correct_timeout_gets_no_hint(node):
+    assert said(node, "exec free --timeout 1m -- true", 0) == ""
+    assert said(node, "exec held --timeout 1m --skip-ok --quiet -- true", 0) == ""
+    assert "--wait" not in said(node, "exec held --timeout 1m --wait 10ms -- true", 75)
+    assert "--wait" not in said(node, "exec held true --timeout 1m", 75)
