@@ -77,6 +77,7 @@ enum Print {
 pub(crate) fn run(args: AcquireArgs) -> Result<Exit, Failure> {
     let name = args.name.iter().chain(args.terms.pool()).next().cloned().unwrap_or_default();
     args.terms.check(&name)?;
+    duration::warn_of_zero_ttl(args.ttl);
     // With an owner or a request id, a token that can't be printed is not lost: the same command returns it again.
     if args.owner.is_none() && args.request_id.is_none() {
         stdout::check_takes_a_token()?;

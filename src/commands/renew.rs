@@ -37,6 +37,7 @@ pub(crate) struct RenewArgs {
 /// Renews the hold that has the given lock token or owner.
 pub(crate) fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let RenewArgs { name, token, owner, ttl, api } = args;
+    duration::warn_of_zero_ttl(ttl);
     let claim = match owner {
         Some(owner) => Claim::Owner(owner),
         None => Claim::Token(find_token(token)?),

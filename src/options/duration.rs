@@ -5,6 +5,10 @@ use std::time::Duration;
 use lockstead_client::Wait;
 use lockstead_client::api::{DELAY_MS_MAX, OVERDUE_AFTER_MS_MAX};
 
+use crate::output::say;
+
+const EVERY_LOCK_EXPIRES: &str =
+    "a lock expires unless it is renewed. Give a duration such as 1h. `lockstead exec` renews while its command runs";
 const UNITS: &str = "a duration needs a unit, as in 500ms, 30s, 5m, 1h or '1m 30s'";
 
 /// Reads a duration with units, in whole milliseconds. `0` needs no unit.
@@ -26,10 +30,20 @@ pub(crate) fn parse(text: &str) -> Result<Duration, String> {
 
 /// Reads a TTL. A negative one, with or without a unit, becomes zero: the API takes both for the default.
 pub(crate) fn parse_ttl(text: &str) -> Result<Duration, String> {
+    if ["forever", "never", "none", "inf", "infinite", "infinity"].contains(&text.trim().to_lowercase().as_str()) {
+        return Err(EVERY_LOCK_EXPIRES.to_owned());
+    }
     match text.trim().strip_prefix('-') {
         Some(number) if number.parse::<f64>().is_ok_and(f64::is_finite) => Ok(Duration::ZERO),
         Some(length) => parse(length).map(|_| Duration::ZERO),
         None => parse(text),
+    }
+}
+
+/// Warns about a TTL of zero or less, which other programs take for no expiry.
+pub(crate) fn warn_of_zero_ttl(ttl: Option<Duration>) {
+    if ttl == Some(Duration::ZERO) {
+        say(&format!("warning: a --ttl of 0 or less means 30s, not forever: {EVERY_LOCK_EXPIRES}"));
     }
 }
 

@@ -46,8 +46,8 @@ mod times;
 
 use std::time::Duration;
 
-use crate::options::{Backend, client};
-use crate::output::{Exit, Failure, format_duration};
+use crate::options::{Backend, client, duration};
+use crate::output::{Exit, Failure, Screen, format_duration};
 use crate::runtime::on_this_thread;
 use children::Children;
 use declare::Declaration;
@@ -70,6 +70,10 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     args.warn_if_the_name_is_missing();
     args.warn_if_the_schedule_is_missing();
     args.explain_timeout_at_the_start();
+    // The lock is renewed whatever its TTL, so this warning is not worth a mail from cron.
+    if Screen::of_stderr().is_some() {
+        duration::warn_of_zero_ttl(Some(args.ttl));
+    }
     args.check_use_of_file()?;
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;

@@ -112,3 +112,16 @@ def test_a_correct_timeout_gets_no_hint(node):
     assert said(node, "exec held --timeout 1m --skip-ok --quiet -- true", 0) == ""
     assert "--wait" not in said(node, "exec held --timeout 1m --wait 10ms -- true", 75)
     assert "--wait" not in said(node, "exec held true --timeout 1m", 75)
+
+
+@pytest.mark.parametrize("ttl", ["0", "0s", "-1"])
+def test_a_ttl_of_zero_gets_a_warning(node, ttl):
+    for command in "acquire", "renew":
+        assert "not forever" in said(node, f"{command} zero --owner me --ttl {ttl}", 0)
+        assert "warning" not in said(node, f"{command} zero --owner me", 0)
+    assert "not forever" in said_on_a_terminal(node, f"exec free --ttl {ttl} -- true")
+    assert said(node, f"exec free --ttl {ttl} -- true", 0) == ""
+
+
+def test_a_ttl_of_forever_names_exec(node):
+    assert "lockstead exec" in said(node, "acquire free --ttl forever", 2)
