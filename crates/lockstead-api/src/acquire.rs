@@ -275,7 +275,7 @@ pub struct Granted {
     /// With a `schedule`: when the period after it begins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_period: Option<String>,
-    /// With a `schedule`: signs that it or its zone is not what you meant. Show them to the user.
+    /// Signs that a `schedule`, its zone or a negative `ttl_ms` is not what you meant. Show them to the user.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -14,6 +14,9 @@ use crate::jobs::timetable::Period;
 use crate::notes::{self, not_held, noted_state};
 use crate::refused::Refused;
 
+const NEGATIVE_TTL: &str =
+    "a negative ttl_ms means 30 s, not forever: give a positive one, and renew the lock before it expires";
+
 /// The parts of a request that its response repeats.
 pub(crate) struct RequestEcho {
     /// The lock, the job or the key.
@@ -22,6 +25,8 @@ pub(crate) struct RequestEcho {
     names: Vec<String>,
     /// What it uses that needs a level above 2, and that level.
     newest_feature: Option<(&'static str, Level)>,
+    /// A TTL of 0 gets no warning, because clients send it for the default.
+    ttl_warning: Option<&'static str>,
     /// The run of an acquire with a schedule.
     pub(crate) run: Option<Box<Run>>,
     /// The hold that an operation of a batch is about.
@@ -45,6 +50,7 @@ impl RequestEcho {
             name: name.to_owned(),
             names: Vec::new(),
             newest_feature: None,
+            ttl_warning: None,
             run: None,
             claim: None,
             chain: Vec::new(),
@@ -69,6 +75,7 @@ impl RequestEcho {
             name: name.cloned().unwrap_or_default(),
             names,
             newest_feature,
+            ttl_warning: body.ttl_ms.is_some_and(i64::is_negative).then_some(NEGATIVE_TTL),
             run: None,
             claim: None,
             chain: Vec::new(),
@@ -78,7 +85,7 @@ impl RequestEcho {
 
 /// The JSON body for a successful outcome, or the error for a refusal.
 pub(crate) fn body_of(
-    RequestEcho { name, names, newest_feature, run, chain, .. }: RequestEcho,
+    RequestEcho { name, names, newest_feature, ttl_warning, run, chain, .. }: RequestEcho,
     reply: Reply,
 ) -> Result<Vec<u8>, Refused> {
     let Reply { outcome, waited_ms } = reply;
@@ -94,10 +101,13 @@ pub(crate) fn body_of(
             granted.period = run.map(|(_, period)| rfc3339(period.begins));
             granted.next_period = run.map(|(_, period)| rfc3339(period.ends));
             granted.warnings = warnings;
-            return Ok(encoded(&granted));
+            return Ok(grant_body(granted, ttl_warning));
         }
         Outcome::GrantedFromPool(grant, lock) => {
-            return Ok(encoded(&Granted::new(AcquireAnswer::new(lock.name(), &grant, waited_ms), names)));
+            return Ok(grant_body(
+                Granted::new(AcquireAnswer::new(lock.name(), &grant, waited_ms), names),
+                ttl_warning,
+            ));
         }
         Outcome::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, &renewal))),
         Outcome::Released => return Ok(encoded(&ReleaseAnswer { name: name.to_owned() })),
@@ -149,6 +159,11 @@ pub(crate) fn body_of(
         Outcome::RequestIdReused => request_id_reused(),
     };
     Err(refused.into())
+}
+
+fn grant_body(mut granted: Granted, ttl_warning: Option<&str>) -> Vec<u8> {
+    granted.warnings.extend(ttl_warning.map(str::to_owned));
+    encoded(&granted)
 }
 
 /// Adds what a `held` says about a schedule.

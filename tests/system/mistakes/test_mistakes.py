@@ -125,3 +125,11 @@ def test_a_ttl_of_zero_gets_a_warning(node, ttl):
 
 def test_a_ttl_of_forever_names_exec(node):
     assert "lockstead exec" in said(node, "acquire free --ttl forever", 2)
+
+
+@pytest.mark.parametrize("lock", [{"name": "negative"}, {"any_of": ["pool/1", "pool/2"]}])
+def test_a_negative_ttl_gets_a_warning_in_the_grant(node, lock):
+    grant = node.ok("/v1/locks/acquire", {**lock, "ttl_ms": -1})
+    assert grant["ttl_ms"] == 30_000
+    assert "not forever" in grant["warnings"][0]
+    assert "warnings" not in node.ok("/v1/locks/acquire", {"name": "default", "owner": "me", "ttl_ms": 0})
