@@ -9,6 +9,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::help;
 use super::summary::summary;
+use crate::options::schedule::PUT_IN_QUOTES;
 use crate::output::{Exit, Screen};
 
 /// The layout of the short help on a pipe.
@@ -42,6 +43,9 @@ const SUGGESTIONS: [(&str, &[&str], &str); 16] = [
     ("lockstead backup", &["restore"], "`lockstead serve --restore` creates a cluster from a backup"),
 ];
 
+const HOW_TO_BREAK: &str = "`lockstead get NAME` shows the holder's fence, and `lockstead break NAME --fence N --reason \
+                            TEXT` ends that hold without its token";
+
 /// Prints the help or the mistake that clap has found in `words`, and exits.
 pub(super) fn exit_with(error: Error, words: &[OsString]) -> ! {
     let mut program = help::command();
@@ -59,6 +63,7 @@ pub(super) fn exit_with(error: Error, words: &[OsString]) -> ! {
             summary(screen.unwrap_or(PIPE), &path, &mut command) + "\n"
         }
         ErrorKind::InvalidSubcommand => rendered(&with_suggestion(error, &path), screen),
+        ErrorKind::UnknownArgument | ErrorKind::MissingRequiredArgument => rendered(&with_tip(error, &path), screen),
         _ => rendered(&with_variable(error), screen),
     };
     // The exit code is the same if nobody reads the text, as in `lockstead --help | head -1`.
@@ -109,6 +114,24 @@ fn with_suggestion(mut error: Error, path: &str) -> Error {
     if let Some((_, _, suggestion)) = known {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![(*suggestion).into()]));
     }
+    error
+}
+
+/// Replaces clap's tips if an unknown or missing argument shows what the user wants.
+fn with_tip(mut error: Error, path: &str) -> Error {
+    let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let is_extra_word = error.kind() == ErrorKind::UnknownArgument && !argument.starts_with('-');
+    let tip = match (path.trim_start_matches("lockstead "), argument.as_str()) {
+        ("release" | "break" | "acquire", "--force" | "-f" | "--steal")
+        | ("exec", "--force" | "--steal")
+        | ("release", "--fence" | "--owner" | "--reason" | "--holder-is-dead") => HOW_TO_BREAK,
+        ("break", _) if is_extra_word || argument.contains("--fence <") => HOW_TO_BREAK,
+        ("release" | "renew", _) if is_extra_word => "give one lock, and its token in LOCKSTEAD_TOKEN or --token",
+        ("job next", _) if is_extra_word => PUT_IN_QUOTES,
+        _ => return error,
+    };
+    error.remove(ContextKind::SuggestedArg);
+    error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     error
 }
 

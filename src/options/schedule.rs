@@ -8,6 +8,9 @@ use lockstead_server::timetable::{ScheduleError, Timetable};
 
 use crate::output::{Failure, say};
 
+/// The advice for a schedule that the shell has split into words.
+pub(crate) const PUT_IN_QUOTES: &str = "a schedule is one argument, so put it in quotes, as in '0 3 * * *'";
+
 /// Reads a schedule in the given zone, or else in the one that this host's clock shows. Prints its warnings.
 pub(crate) fn timetable(expression: &str, zone: Option<&str>) -> Result<Timetable, Failure> {
     let timetable = quiet_timetable(expression, zone)?;
@@ -29,7 +32,11 @@ pub(crate) fn quiet_timetable(expression: &str, zone: Option<&str>) -> Result<Ti
             timetable => timetable,
         }
     };
-    timetable.map_err(Failure::usage)
+    let is_one_field = expression.split_whitespace().count() == 1 && !expression.starts_with('@');
+    timetable.map_err(|error| match error {
+        ScheduleError::Malformed(_) if is_one_field => Failure::usage(format!("{error}; {PUT_IN_QUOTES}")),
+        _ => Failure::usage(error),
+    })
 }
 
 /// This host's wall clock.

@@ -148,6 +148,11 @@ impl From<CallError> for Failure {
         };
         match &error {
             CallError::BadRequest(refusal) => Self::new(exit, refusal_message(refusal)),
+            CallError::Unreachable { .. } => {
+                let advice = "Check that the nodes run, and that LOCKSTEAD_ENDPOINTS or --endpoints names them. If you \
+                              have no cluster yet, `lockstead dev` starts one to try out";
+                Self::new(exit, format!("{error}. {advice}"))
+            }
             _ => Self::new(exit, error),
         }
     }

@@ -10,7 +10,8 @@ use super::exit::Failure;
 /// Fails if a lock token could not be printed, because nobody could release that lock.
 pub(crate) fn check_takes_a_token() -> Result<(), Failure> {
     check_writable().map_err(|why| {
-        let advice = "to discard the token on purpose, use >/dev/null";
+        let advice = "to discard the token on purpose, use >/dev/null in a shell, or add --owner with a name \
+                      that no other job uses";
         Failure::usage(format!("the token can't be printed ({why}), so the lock was not requested; {advice}"))
     })
 }
@@ -40,7 +41,7 @@ fn check_writable() -> Result<(), String> {
     // Rust's runtime replaces a closed stdout with /dev/null, open for reading and writing. A shell's `>/dev/null`
     // opens it for writing only.
     if access == OFlags::RDWR && is_dev_null() {
-        return Err("stdout is closed".to_owned());
+        return Err("stdout is closed, or is /dev/null as Python's DEVNULL opens it".to_owned());
     }
     if is_abandoned_within(Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) {
         return Err("nobody reads stdout any more".to_owned());

@@ -1,7 +1,9 @@
 //! The start of the command, in a process group of its own.
 
+use std::ffi::OsStr;
 use std::io;
 use std::os::unix::process::CommandExt;
+use std::path::Path;
 use std::process::Command;
 
 use lockstead_client::Lease;
@@ -68,5 +70,14 @@ pub(crate) fn become_command(args: &ExecRunArgs) -> Failure {
     let (program, arguments) = (&args.command[0], &args.command[1..]);
     let error = Command::new(program).args(arguments).exec();
     let exit = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
-    Failure::new(Exit::Command(exit), format!("can't run {}: {error}", program.display()))
+    let advice = if needs_a_shell(program) { ". exec starts no shell: use -- sh -c 'COMMAND'" } else { "" };
+    Failure::new(Exit::Command(exit), format!("can't run {}: {error}{advice}", program.display()))
+}
+
+/// Whether a program that could not be started looks like a line for a shell, or like one of its built-in commands.
+fn needs_a_shell(program: &OsStr) -> bool {
+    let text = program.to_string_lossy();
+    let has_syntax = text.contains(|letter: char| letter.is_whitespace() || "|&;<>()$`*=~".contains(letter));
+    let is_built_in = matches!(&*text, "cd" | "." | "source" | "export" | "set" | "eval" | "exit" | "umask" | "ulimit");
+    is_built_in || (has_syntax && !Path::new(program).exists())
 }

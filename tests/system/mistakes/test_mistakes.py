@@ -133,3 +133,48 @@ def test_a_negative_ttl_gets_a_warning_in_the_grant(node, lock):
     assert grant["ttl_ms"] == 30_000
     assert "not forever" in grant["warnings"][0]
     assert "warnings" not in node.ok("/v1/locks/acquire", {"name": "default", "owner": "me", "ttl_ms": 0})
+
+
+@pytest.mark.parametrize("line", ["get a", "acquire a", "exec a -- true", "status", "watch a"])
+def test_without_a_node_dev_and_the_endpoints_are_named(node, line):
+    message = said(node, f"--endpoints 127.0.0.1:{free_port()} --timeout 200ms {line}", 69)
+    assert "lockstead dev" in message
+    assert "LOCKSTEAD_ENDPOINTS" in message
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "step"),
+    [
+        ("release held --force", 2, "lockstead break NAME"),
+        ("release -f held", 2, "lockstead break NAME"),
+        ("release held --fence=42", 2, "lockstead break NAME"),
+        ("acquire held --force", 2, "lockstead break NAME"),
+        ("release held abc", 2, "LOCKSTEAD_TOKEN"),
+        ("break held", 2, "lockstead get NAME"),
+        ("break held 42", 2, "lockstead get NAME"),
+        ("break held --reason stuck", 2, "lockstead get NAME"),
+        ("exec free --zone UTC --schedule 0 3 * * * -- true", 2, "put it in quotes"),
+        ("job next 0 3 * * *", 2, "put it in quotes"),
+        ("exec free -- 'a | b'", 127, "sh -c"),
+        ("exec free -- 'echo hello'", 127, "sh -c"),
+        ("exec free -- A=1 true", 127, "sh -c"),
+        ("exec free -- source job.sh", 127, "sh -c"),
+    ],
+)
+def test_a_wrong_line_names_the_next_step(node, line, code, step):
+    assert step in said(node, line, code)
+
+
+def test_other_mistakes_get_no_false_advice(node):
+    assert "sh -c" not in said(node, "exec free -- no-such-program 'a | b'", 127)
+    assert "quotes" not in said(node, "job next '0 3 * *' --zone UTC", 2)
+    assert "break" not in said(node, "release held --tokn a", 2)
+
+
+def test_a_discarded_token_names_owner(node):
+    line = [node.binary, "acquire", "discarded"]
+    options = {"env": node.environment(), "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE, "timeout": 60}
+    refused = subprocess.run(line, check=False, **options)
+    assert refused.returncode == 2
+    assert b"--owner" in refused.stderr
+    subprocess.run([*line, "--owner=me"], check=True, **options)

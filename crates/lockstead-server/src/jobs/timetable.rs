@@ -85,7 +85,8 @@ impl Timetable {
                 named.as_str().split(' ').map(str::to_owned).collect()
             }
             5 | 6 => text.split(' ').map(str::to_owned).collect(),
-            count => return Err(wrong(&format!("it has {count} {FIELDS}"))),
+            1 => return Err(wrong(&format!("it has 1 field; {FIELDS}"))),
+            count => return Err(wrong(&format!("it has {count} fields; {FIELDS}"))),
         };
         if fields.len() == 5 {
             fields.insert(0, "0".to_owned());
@@ -341,7 +342,7 @@ fn days(pattern: &CronPattern, years: RangeInclusive<i16>) -> impl Iterator<Item
 }
 
 const NICKNAMES: &str = "the nicknames are @hourly, @daily, @midnight, @weekly, @monthly, @yearly and @annually";
-const FIELDS: &str = "fields; give minute, hour, day, month and weekday, and perhaps the second in front";
+const FIELDS: &str = "give minute, hour, day, month and weekday, and perhaps the second in front";
 
 fn why(error: CronError) -> String {
     match error {
