@@ -67,6 +67,8 @@ curl -sw '\n'{curl} '{url}/v1/locks/get?name=demo'
 curl -sw '\n'{curl} {url}/v1/locks/release -H 'content-type: application/json' -d @- <<END
 {{"name": "demo", "token": "$TOKEN"}}
 END
+
+# The web page is at {url}/ui
 "#
     )
 }

@@ -178,3 +178,13 @@ def test_a_discarded_token_names_owner(node):
     assert refused.returncode == 2
     assert b"--owner" in refused.stderr
     subprocess.run([*line, "--owner=me"], check=True, **options)
+
+
+def test_dev_ends_with_the_address_of_the_page(program):
+    line = [program, "dev", "--nodes=1", "--port=0", "--exit-with-parent"]
+    with subprocess.Popen(line, stdout=subprocess.PIPE, text=True) as dev:
+        try:
+            assert "END\n" in dev.stdout
+        finally:
+            dev.terminate()
+        assert "/ui\n" in dev.stdout.read()
