@@ -56,6 +56,13 @@ pub enum Applied {
 /// Takes an event, with the lease time of its batch.
 pub type Observer<'a> = &'a mut dyn FnMut(LeaseTime, Event);
 
+/// Whether a `Renew` record makes an event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Renewals {
+    Reported,
+    Silent,
+}
+
 /// The table. Two tables are equal if they hold the same records, stated at the same indexes, and the same residue.
 #[derive(Clone, Debug, Default)]
 pub struct Table {
@@ -113,10 +120,17 @@ impl Table {
     /// # Panics
     /// If the table broke its invariant 3.
     pub fn apply(&mut self, index: u64, entry_term: u64, batch: Batch) -> Applied {
-        self.apply_observed(index, entry_term, batch, &mut |_, _| {})
+        self.apply_observed(index, entry_term, batch, Renewals::Silent, &mut |_, _| {})
     }
 
-    fn apply_observed(&mut self, index: u64, entry_term: u64, batch: Batch, observe: Observer<'_>) -> Applied {
+    fn apply_observed(
+        &mut self,
+        index: u64,
+        entry_term: u64,
+        batch: Batch,
+        renewals: Renewals,
+        observe: Observer<'_>,
+    ) -> Applied {
         if batch.term != entry_term {
             return Applied::Void;
         }
@@ -132,7 +146,9 @@ impl Table {
                     observe(batch.time, event.completed(self, end_time, broken_by.take()));
                 }
                 Record::Renew { fence, ttl, deadline } => {
-                    if let Some(hold) = self.renew(fence, ttl, deadline) {
+                    if let Some(hold) = self.renew(fence, ttl, deadline)
+                        && renewals == Renewals::Reported
+                    {
                         observe(batch.time, Event::of_renewal(position, hold));
                     }
                 }
@@ -168,7 +184,7 @@ impl Table {
     /// # Errors
     /// [`BatchError`]; nothing was changed.
     pub fn apply_encoded(&mut self, index: u64, entry_term: u64, bytes: &[u8]) -> Result<Applied, BatchError> {
-        self.apply_with_events(index, entry_term, bytes, &mut |_, _| {})
+        self.replay(index, entry_term, bytes, &mut |_, _| {})
     }
 
     /// As [`Table::apply_encoded`], and reports each change of a hold. The events are true only if the table was complete.
@@ -182,7 +198,30 @@ impl Table {
         bytes: &[u8],
         observe: Observer<'_>,
     ) -> Result<Applied, BatchError> {
-        let applied = self.apply_observed(index, entry_term, Batch::decode(bytes)?, observe);
+        self.apply_bytes(index, entry_term, bytes, Renewals::Reported, observe)
+    }
+
+    /// As [`Table::apply_with_events`], but much faster, because a `Renew` record makes no event.
+    #[doc(hidden)]
+    pub fn replay(
+        &mut self,
+        index: u64,
+        entry_term: u64,
+        bytes: &[u8],
+        observe: Observer<'_>,
+    ) -> Result<Applied, BatchError> {
+        self.apply_bytes(index, entry_term, bytes, Renewals::Silent, observe)
+    }
+
+    fn apply_bytes(
+        &mut self,
+        index: u64,
+        entry_term: u64,
+        bytes: &[u8],
+        renewals: Renewals,
+        observe: Observer<'_>,
+    ) -> Result<Applied, BatchError> {
+        let applied = self.apply_observed(index, entry_term, Batch::decode(bytes)?, renewals, observe);
         if applied == Applied::Done {
             self.residue.level = self.residue.level.max(Level::of_encoded(bytes));
         }

@@ -213,12 +213,22 @@ impl Feed {
         self.applied = self.applied.max(index);
     }
 
-    /// Notes that the events up to this entry are unknown, because a snapshot has replaced the entries.
-    pub(crate) fn skip_to(&mut self, index: u64) {
+    /// Adds an event only to the history and to `--log-locks`. Its entry needs [`Feed::forget_events`].
+    pub(crate) fn record(&mut self, time: LeaseTime, event: &Event) {
+        self.past.note(time, event);
+    }
+
+    /// Makes every watcher start again that has not read beyond this entry.
+    pub(crate) fn forget_events(&mut self, index: u64) {
         for wakers in &mut self.wakers {
             wakers.wake_all(self.ring.next_number());
         }
         self.ring.restart(index);
+    }
+
+    /// Notes that the events up to this entry are unknown, because a snapshot has replaced the entries.
+    pub(crate) fn skip_to(&mut self, index: u64) {
+        self.forget_events(index);
         // A node also starts from a snapshot when it founds or joins a cluster. It has applied nothing then, so its log
         // lines have no gap.
         if std::mem::replace(&mut self.applied, index) > 0 {

@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use futures::{Stream, TryStreamExt};
 use lockstead_api::SnapshotBody;
-use lockstead_core::events::Ring;
+use lockstead_core::events::{RING_EVENTS_MAX, Ring};
 use lockstead_core::{Applied, Batch, NodeId, Table};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -29,6 +29,9 @@ use crate::types::{
     BatchBytes, Entry, EntryApplied, LogId, Membership, Snapshot, SnapshotData, SnapshotMeta, StoredMembership,
     TypeConfig,
 };
+
+/// About the bytes of the log that make one event, if it is a grant or an end.
+const LOG_BYTES_PER_EVENT: u64 = 128;
 
 /// The table with its feed, its membership and its snapshots. Clones share their state.
 #[derive(Clone)]
@@ -53,6 +56,9 @@ pub(crate) struct Machine {
     pub(crate) membership: StoredMembership,
     /// The table is complete once the log is applied up to this index.
     pub(crate) built_at: u64,
+    /// The entries up to this index were far from the log's end at the start, so the ring would forget their events anyway.
+    /// Their replay feeds only the history. Events of renewals would take most of its time.
+    far_upto: u64,
     /// The addresses of removed members, in lower case. The set only grows, so the log may be replayed over it.
     vacated: BTreeSet<String>,
     snapshot: Option<StoredSnapshot>,
@@ -81,6 +87,8 @@ impl StateMachine {
             let contents = Contents::decode(&snapshot.data).map_err(|why| why.refuse(dir.to_owned()))?;
             machine.replace(&contents, snapshot);
         }
+        let kept_events = host.bounds.kept_events.unwrap_or(RING_EVENTS_MAX) as u64;
+        machine.far_upto = log.index_before_last(kept_events * LOG_BYTES_PER_EVENT).unwrap_or(0);
         Ok(Self { host, machine: Arc::new(Mutex::new(machine)), log, files: Arc::new(files), fault: Arc::default() })
     }
 
@@ -151,6 +159,7 @@ impl Machine {
             last_applied: None,
             membership: StoredMembership::default(),
             built_at: 0,
+            far_upto: 0,
             vacated: BTreeSet::new(),
             snapshot: None,
             snapshot_built_at: 0,
@@ -225,12 +234,14 @@ impl Machine {
 
     fn apply_records(&mut self, log_id: LogId, bytes: &BatchBytes) -> io::Result<Applied> {
         let (index, term) = (log_id.index(), log_id.committed_leader_id().term);
-        let was_complete = self.is_complete();
-        let applied = self.table.apply_with_events(index, term, &bytes.0, &mut |time, event| {
-            if was_complete {
-                self.feed.push(time, event);
-            }
-        });
+        let applied = if !self.is_complete() {
+            self.table.apply_encoded(index, term, &bytes.0)
+        } else if index <= self.far_upto {
+            self.feed.forget_events(index);
+            self.table.replay(index, term, &bytes.0, &mut |time, event| self.feed.record(time, &event))
+        } else {
+            self.table.apply_with_events(index, term, &bytes.0, &mut |time, event| self.feed.push(time, event))
+        };
         applied.map_err(|error| {
             let why = format!("log entry {log_id} cannot be applied: {error}");
             io::Error::new(io::ErrorKind::InvalidData, why)

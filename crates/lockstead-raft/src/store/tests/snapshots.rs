@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use lockstead_core::events::{Position, Watched};
+use lockstead_core::history::History;
 use lockstead_core::{
     Batch, ClusterId, DropReason, Extent, Fence, Hold, Incarnation, Jobs, Keys, LeaseTime, LockKey, LockName, Metadata,
     Mode, OwnerName, Record, Residue, Token, Ttl, WallTime,
@@ -11,6 +13,7 @@ use openraft::storage::{RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine, S
 
 use super::{append, batch, blank, blanks, log_id, open};
 use crate::OpenError;
+use crate::feed::{Cursor, Recorded};
 use crate::host::Host;
 use crate::identity::ClusterCell;
 use crate::store::{LogStore, Machine, StateMachine, first_snapshot, write_first_snapshot};
@@ -438,4 +441,31 @@ fn a_snapshot_travels_in_these_bytes() {
     assert_eq!(Contents::decode(&golden), Ok(contents));
     assert!(Contents::decode(&[&golden[..], &[0]].concat()).is_err());
     assert_eq!(Contents::decode(&[&[2], &golden[1..]].concat()).unwrap().residue.level.0, 2);
+}
+
+#[tokio::test]
+async fn a_long_replay_gives_the_same_table_and_history_and_no_watcher_misses_a_renewal() {
+    let renewal = |fence, index| Record::Renew { fence: Fence(fence), ttl: Ttl::DEFAULT, deadline: LeaseTime(index) };
+    let mut node = Node::new();
+    let first = vec![hold("a", 1), hold("b", 2), hold("c", 3), renewal(2, 50_000), drop_of("c", 3)];
+    node.commit(vec![blank(1, 0), facts(1, 1, first)]).await;
+    node.commit((2..=200).map(|index| facts(1, index, vec![renewal(1, 50_000 + index)])).collect()).await;
+    let before = node.state();
+
+    let mut host = Host::real();
+    host.bounds.kept_events = Some(16);
+    let snapshots = node.dir.path().join("snapshots");
+    node.machine = StateMachine::open(host, &snapshots, node.log.clone(), ClusterCell::default()).unwrap();
+    node.machine.lock().feed.begin_history(Recorded { history: History::new(1 << 20), upto: None, has_gap: false });
+    let mut cursor = Cursor::new(Watched::Prefix(String::new()), true);
+    let far = super::read(&mut node.log, 0..4).await;
+    node.apply(far).await;
+    assert!(!node.machine.lock().feed.place_after(&mut cursor, Position::end_of(2)));
+    node.recover().await;
+
+    assert_eq!(node.state(), before);
+    let feed = &mut node.machine.lock().feed;
+    assert_eq!(feed.history().of(&lock("c")).0.count(), 1);
+    assert!(feed.place_after(&mut cursor, Position::end_of(184)));
+    assert_eq!(feed.read(&mut cursor, usize::MAX).unwrap().len(), 16);
 }
