@@ -20,8 +20,12 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 /// A dial begins a look-up if the last one ended this long ago.
-const FRESH_FOR: Duration = Duration::from_millis(250);
-/// Members are dialed several times a second. The addresses of a name that was not for this long may well be outdated.
+const FRESH_FOR: Duration = Duration::from_secs(5);
+/// The same if the addresses are in doubt: the last look-up has failed, or the dial fails, is slow or is a retry.
+const FRESH_IN_DOUBT_FOR: Duration = Duration::from_millis(250);
+/// A dial this soon after the last one counts as a retry. A stranger may have answered that one, which only its caller knows.
+const RETRY_WITHIN: Duration = Duration::from_millis(700);
+/// Members are dialed every second. The addresses of a name that was not for this long may well be outdated.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 const FORGOTTEN_AFTER: Duration = Duration::from_mins(10);
 /// The head start of an address before the next is tried beside it: the least that RFC 8305 recommends.
@@ -48,6 +52,7 @@ struct Known {
     error: Option<String>,
     is_asking: bool,
     answered_at: Option<Instant>,
+    dialed_at: Option<Instant>,
     warned_at: Option<Instant>,
 }
 
@@ -65,10 +70,13 @@ impl Names {
         F: Future<Output = io::Result<S>>,
     {
         let (known, began) = (self.entry(name), Instant::now());
-        let (was_idle, mut changes) = (known.borrow().is_older_than(IDLE_AFTER), known.subscribe());
+        let pause = known.borrow().dialed_at.map_or(Duration::MAX, |at| began - at);
+        let was_idle = pause >= IDLE_AFTER && known.borrow().is_older_than(IDLE_AFTER);
+        known.send_modify(|known| known.dialed_at = Some(began));
+        let mut changes = known.subscribe();
         let (mut attempts, mut tried, mut failure, mut next_at) = (FuturesUnordered::new(), Vec::new(), None, began);
         loop {
-            self.refresh(name, &known);
+            self.refresh(name, &known, pause < RETRY_WITHIN || failure.is_some() || began.elapsed() >= HEAD_START);
             {
                 let known = changes.borrow_and_update();
                 let awaits_look_up = was_idle && known.is_asking && began.elapsed() < HEAD_START;
@@ -110,9 +118,10 @@ impl Names {
     }
 
     /// Begins a look-up in the background, if one is due.
-    fn refresh(&self, name: &str, known: &watch::Sender<Known>) {
+    fn refresh(&self, name: &str, known: &watch::Sender<Known>, has_trouble: bool) {
         let begins = known.send_if_modified(|known| {
-            let is_due = known.is_older_than(FRESH_FOR);
+            let is_in_doubt = has_trouble || known.error.is_some();
+            let is_due = known.is_older_than(if is_in_doubt { FRESH_IN_DOUBT_FOR } else { FRESH_FOR });
             known.is_asking |= is_due;
             is_due
         });
@@ -240,6 +249,31 @@ mod tests {
             }
         }
         assert!(dns.asked.load(Ordering::SeqCst) <= 1 + 50 + 3 + 1, "look-ups of one name have overlapped");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_name_is_looked_up_rarely_while_all_is_well_and_at_once_for_a_retry() {
+        let (dns, names) = Dns::answering(&[7], 10);
+        check(&names, "7", 10).await;
+        for _ in 0..62 {
+            sleep(Duration::from_millis(700)).await;
+            check(&names, "7", 0).await;
+        }
+        assert_eq!(dns.asked.load(Ordering::SeqCst), 11);
+        dns.answer(&[8], 10);
+        check(&names, "7", 0).await;
+        check(&names, "8", 0).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_dial_that_is_refused_begins_a_look_up() {
+        let (dns, names) = Dns::answering(&[REFUSES], 10);
+        check(&names, "127.0.0.1:1: refused", 10).await;
+        dns.answer(&[8], 10);
+        for outcome in ["127.0.0.1:1: refused", "8"] {
+            sleep(Duration::from_secs(1)).await;
+            check(&names, outcome, 0).await;
+        }
     }
 
     #[tokio::test(start_paused = true)]
