@@ -3,6 +3,9 @@
 //! Every node probes every other member, even when there is no leader. So a node that has lost its quorum knows which
 //! members are missing, and since when. The results pace elections, count towards a member's health, and tell
 //! `members::replace` how long a member has been silent. No vote, grant or read depends on them.
+//!
+//! A probe opens a connection, with a TLS handshake if there is TLS. So it is left out while the calls of `vitals` show
+//! all that it would: the member answers, within its usual round trip, and takes new connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,15 +15,19 @@ use lockstead_api::MemberBody;
 use lockstead_core::NodeId;
 use lockstead_core::units::in_words;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::raft::Raft;
-use crate::host::millis;
+use crate::host::{Beat, millis};
 use crate::peer::Dialer;
 use crate::types::Member;
 
-/// The pause between two probes of a member.
-const PROBE_AGAIN: Duration = Duration::from_millis(300);
+/// The interval between two probes of a member.
+const PROBE_AGAIN: Duration = Beat::CALM;
+/// `vitals` opens a connection to each member every second. This allows for its delays.
+const CONNECTION_AGE_MAX: Duration = Duration::from_millis(1_100);
+/// If a poll differs by more than this from the usual round trip, probes measure the round trip again.
+const ROUND_TRIP_CHANGE_MAX: Duration = Duration::from_millis(10);
 /// A member is lost after it misses this many probes in a row. A busy machine may miss a single one.
 const MISSED_MAX: u32 = 2;
 
@@ -30,9 +37,28 @@ pub(crate) struct Contact {
     /// The time of the member's last answer. Until it has answered, this is the time of the first probe.
     answered: Instant,
     missed: u32,
+    /// The round trip of a poll that the member has answered since the last round of probes began.
+    poll: Option<Duration>,
+    /// The time at which `vitals` last opened a connection to the member.
+    connected: Option<Instant>,
 }
 
 impl Contact {
+    fn new(answered: Instant) -> Self {
+        Self { answered, missed: 0, poll: None, connected: None }
+    }
+
+    fn answering(self) -> Self {
+        Self { answered: Instant::now(), missed: 0, ..self }
+    }
+
+    /// Whether a probe could tell anything new. Each poll counts for one call of this.
+    fn needs_probe(&mut self, round_trip: Duration) -> bool {
+        let answers_as_usual = self.poll.take().is_some_and(|took| took.abs_diff(round_trip) <= ROUND_TRIP_CHANGE_MAX);
+        let takes_connections = self.connected.is_some_and(|at| at.elapsed() <= CONNECTION_AGE_MAX);
+        self.missed > 0 || !answers_as_usual || !takes_connections
+    }
+
     pub(crate) fn is_lost(self) -> bool {
         self.missed >= MISSED_MAX
     }
@@ -56,18 +82,35 @@ impl Contacts {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&id).is_some_and(|contact| contact.is_lost())
     }
 
+    /// Notes that a member has answered a poll on a connection that was open already.
+    pub(crate) fn note_poll(&self, id: NodeId, round_trip: Duration) {
+        self.update(id, |contact| contact.poll = Some(round_trip));
+    }
+
+    /// Notes that a member has answered on a new connection.
+    pub(crate) fn note_connection(&self, id: NodeId) {
+        self.update(id, |contact| contact.connected = Some(Instant::now()));
+    }
+
+    fn update<T>(&self, id: NodeId, change: impl FnOnce(&mut Contact) -> T) -> Option<T> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&id).map(change)
+    }
+
     /// Probes all other members and logs the changes, until the future is dropped.
-    pub(crate) async fn keep_asking(self, raft: Raft, dialer: Dialer, has_leader: impl Fn() -> bool) {
+    pub(crate) async fn keep_asking(self, raft: Raft, dialer: Dialer, beat: Beat, has_leader: impl Fn() -> bool) {
         let (me, mut losses) = (*raft.node_id(), LoggedLosses::default());
         loop {
             let (mut voters, others) = members(&raft);
             let asked_at = Instant::now();
             let asking = others.iter().map(async |(id, member)| {
-                let is_there = dialer.is_there(*id, member).await;
+                let round_trip = dialer.round_trip(*id).usual();
+                let needs_probe = self.update(*id, |contact| contact.needs_probe(round_trip)).unwrap_or(true);
+                let is_there = !needs_probe || dialer.is_there(*id, member).await;
                 // A member that is back must not stay lost until the probe of another has timed out.
                 if is_there {
-                    let contact = Contact { answered: Instant::now(), missed: 0 };
-                    self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(*id, contact);
+                    let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+                    let contact = known.entry(*id).or_insert(Contact::new(asked_at));
+                    *contact = contact.answering();
                 }
                 (*id, is_there)
             });
@@ -85,16 +128,16 @@ impl Contacts {
             for line in losses.new_lines(me, &voters, &contacts, details) {
                 tracing::warn!("{line}");
             }
-            sleep(PROBE_AGAIN).await;
+            beat.next(PROBE_AGAIN).await;
         }
     }
 
     fn record_probes(&self, asked_at: Instant, answers: &[(NodeId, bool)]) -> BTreeMap<NodeId, Contact> {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let contact = |(id, is_there): &(NodeId, bool)| {
-            let before = known.get(id).copied().unwrap_or(Contact { answered: asked_at, missed: 0 });
+            let before = known.get(id).copied().unwrap_or(Contact::new(asked_at));
             let missed = Contact { missed: before.missed.saturating_add(1), ..before };
-            (*id, if *is_there { Contact { answered: Instant::now(), missed: 0 } } else { missed })
+            (*id, if *is_there { before.answering() } else { missed })
         };
         *known = answers.iter().map(contact).collect();
         known.clone()
@@ -165,6 +208,24 @@ impl LoggedLosses {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_probe_is_left_out_only_while_other_calls_show_all_that_it_would() {
+        let usual = Duration::from_millis(30);
+        let mut well = Contact { poll: Some(usual), connected: Some(Instant::now()), ..Contact::new(Instant::now()) };
+        for mut doubtful in [
+            Contact { poll: Some(usual * 2), ..well },
+            Contact { poll: Some(usual / 2), ..well },
+            Contact { connected: None, ..well },
+            Contact { missed: 1, ..well },
+        ] {
+            assert!(doubtful.needs_probe(usual), "{doubtful:?}");
+        }
+        assert!(!well.needs_probe(usual));
+        assert!(well.needs_probe(usual), "the next poll is missing");
+        tokio::time::advance(CONNECTION_AGE_MAX * 2).await;
+        assert!(Contact { poll: Some(usual), ..well }.needs_probe(usual), "only old connections may work");
+    }
 
     /// Returns the lines that node 1 logs after each probe. Probes are 10 s apart, and each item of `probes` lists the
     /// members that miss one.

@@ -28,9 +28,10 @@ use super::leader_contact::LeaderContact;
 use super::may_vote::MayVote;
 use super::priority::Priorities;
 use super::raft::{Raft, member};
+use super::roles::RoleChanges;
 use super::start_point::StartPoint;
 use super::timing::Timing;
-use crate::host::Entropy;
+use crate::host::{Beat, Entropy};
 use crate::metrics::Recent;
 use crate::peer::Dialer;
 use crate::types::{CommittedLeaderId, LogId, TypeConfig, Vote};
@@ -48,6 +49,8 @@ const EXPLAIN_AGAIN: Duration = Duration::from_mins(1);
 
 pub(crate) struct Elections {
     pub(crate) raft: Raft,
+    pub(crate) roles: RoleChanges,
+    pub(crate) beat: Beat,
     pub(crate) timing: Timing,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) may_vote: MayVote,
@@ -94,7 +97,7 @@ fn has_no_winner(vote: &Vote) -> bool {
 
 impl Elections {
     /// Runs until the future is dropped or openraft has stopped.
-    pub(crate) async fn run(self) -> Result<(), Fatal<TypeConfig>> {
+    pub(crate) async fn run(mut self) -> Result<(), Fatal<TypeConfig>> {
         loop {
             self.leader_contact.allow_silence(self.timing.silence(self.round_trip_to_leader()));
             if self.leads() {
@@ -103,11 +106,15 @@ impl Elections {
                 // The leader counts its own heartbeat as a call. If it is replaced, its successor then has the usual
                 // time to call.
                 let _own_call = self.leader_contact.begin_call();
-                sleep(self.timing.heartbeat()).await;
+                self.beat.next(self.timing.heartbeat()).await;
             } else if self.leader_contact.time_left().is_zero() {
                 self.find_leader().await?;
             } else {
-                sleep(self.leader_contact.time_left().min(self.timing.heartbeat())).await;
+                // A transfer can make this node the leader meanwhile, and the round trip can get shorter.
+                tokio::select! {
+                    () = sleep(self.leader_contact.time_left().min(Beat::CALM)) => {}
+                    change = self.roles.next() => change.ok_or(Fatal::Stopped)?,
+                }
             }
         }
     }

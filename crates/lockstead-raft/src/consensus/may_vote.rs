@@ -25,6 +25,7 @@ use tokio::time::{Instant, sleep};
 use super::complaints::Complaints;
 use super::known_commit::KnownCommit;
 use super::raft::{Raft, member};
+use super::roles::RoleChanges;
 use crate::error::{StopReason, stop};
 use crate::peer::{DialError, Dialer, PeerVerdict, RefusedWhy};
 use crate::store::StateMachine;
@@ -240,6 +241,7 @@ impl MayVote {
 pub(crate) struct MayVoteTask {
     pub(crate) may_vote: MayVote,
     pub(crate) raft: Raft,
+    pub(crate) roles: RoleChanges,
     pub(crate) machine: StateMachine,
     pub(crate) dialer: Dialer,
     pub(crate) known_commit: KnownCommit,
@@ -249,12 +251,13 @@ pub(crate) struct MayVoteTask {
 
 impl MayVoteTask {
     /// Runs until the future is dropped or openraft has stopped.
-    pub(crate) async fn run(self) {
-        let mut metrics = self.raft.server_metrics();
+    pub(crate) async fn run(mut self) {
         let mut ask_at = Instant::now();
         loop {
             self.leave_if_removed().await;
-            let mut look_again = ASK_AGAIN_LATER;
+            // The first pause of a silence counts from the leader's last call.
+            let rest = ASK_AGAIN_LATER.saturating_sub(self.may_vote.silent_for());
+            let mut look_again = if rest.is_zero() { ASK_AGAIN_LATER } else { rest };
             if let Some(others) = self.other_voters() {
                 if Instant::now() >= ask_at && self.has_to_ask(&others) {
                     self.ask(&others).await;
@@ -265,7 +268,7 @@ impl MayVoteTask {
                 }
             }
             tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { return },
+                change = self.roles.next() => if change.is_none() { return },
                 () = self.may_vote.0.new_verdict.notified() => {}
                 () = sleep(look_again) => {}
             }

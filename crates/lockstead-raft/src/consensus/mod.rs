@@ -1,6 +1,7 @@
 //! Raft itself: the start of openraft, heartbeats and elections, and this node's right to vote.
 //!
 //! - `raft` starts openraft and reads its membership.
+//! - `roles` tells of changes to the leader and the membership.
 //! - `port` passes Raft's messages from other nodes to openraft.
 //! - `timing` derives the timeouts between nodes from `--election-ms`.
 //! - `election` sends heartbeats and starts elections.
@@ -26,6 +27,7 @@ mod port;
 mod priority;
 mod quorum;
 mod raft;
+mod roles;
 mod start_point;
 mod term;
 mod timing;
@@ -40,6 +42,7 @@ pub(crate) use port::RaftHandle;
 pub(crate) use priority::Priorities;
 pub(crate) use quorum::{Voters, answering, are_quorums, coming_voters, voters_in_force, warning_about};
 pub(crate) use raft::{Raft, has_members, last_quorum_ack, member, membership_id, raft_config, start_raft};
+pub(crate) use roles::RoleChanges;
 pub(crate) use start_point::StartPoint;
 pub(crate) use term::{Term, TermEnd, TermLost};
 pub(crate) use timing::{SLOW_SYNC, Timing};

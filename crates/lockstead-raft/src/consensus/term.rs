@@ -8,6 +8,7 @@ use openraft::errors::Fatal;
 use openraft::vote::RaftLeaderId as _;
 
 use super::raft::Raft;
+use super::roles::RoleChanges;
 use crate::types::{CommittedLeaderId, ServerMetricsWatch, TypeConfig};
 
 /// This node no longer leads in the term.
@@ -47,8 +48,8 @@ impl Term {
     /// Waits until this node leads in a term above `last`.
     ///
     /// A committed vote for this node is not enough: a restarted former leader still has one.
-    pub(crate) async fn begun_after(raft: &Raft, last: u64) -> Option<Self> {
-        let mut watch = raft.server_metrics();
+    pub(crate) async fn begun_after(raft: &Raft, mut roles: RoleChanges, last: u64) -> Option<Self> {
+        let watch = raft.server_metrics();
         let node_id = *raft.node_id();
         loop {
             if let Some((number, committed)) = leading(&watch, node_id)
@@ -56,7 +57,7 @@ impl Term {
             {
                 return Some(Self { node_id, number, committed, watch });
             }
-            watch.changed().await.ok()?;
+            roles.next().await?;
         }
     }
 

@@ -13,9 +13,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::error::StopReason;
 use crate::leader::LocalLeader;
@@ -23,7 +24,7 @@ use crate::node::Node;
 use crate::requests::Requests;
 use crate::vitals::VitalsPoll;
 
-const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(500);
+const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(600);
 
 pub(crate) struct Health {
     node: Arc<Node>,
@@ -57,7 +58,7 @@ impl Health {
             if let Some(loss) = self.find_loss().await {
                 return self.node.stop(StopReason::Storage(loss.to_string()));
             }
-            sleep(LOOK_AT_DATA_EVERY).await;
+            self.node.beat.next(LOOK_AT_DATA_EVERY).await;
         }
     }
 
@@ -69,19 +70,16 @@ impl Health {
 
     /// Logs and counts changes of the leader, and stops the node when openraft has stopped by itself.
     pub(crate) async fn watch_raft(self: Arc<Self>) {
-        let mut metrics = self.node.raft.metrics();
+        let mut roles = self.node.roles.clone();
         let mut leader = None;
-        loop {
-            let (now_leading, running) = {
+        while roles.next().await.is_some() {
+            let now_leading = {
+                let metrics = self.node.raft.server_metrics();
                 let metrics = metrics.borrow_watched();
-                (metrics.current_leader.map(|id| (id, metrics.current_term)), metrics.running_state.clone())
+                // The metrics show a vote only once it is synced, so it may still be that of an earlier term.
+                let is_elected = |id: &NodeId| metrics.vote.committed && metrics.vote.leader_id.voted_for == *id;
+                metrics.current_leader.filter(is_elected).map(|id| (id, metrics.vote.leader_id.term))
             };
-            if let Err(why) = running {
-                let storage = self.node.machine.fault().map(|fault| StopReason::Storage(fault.to_owned()));
-                return self
-                    .node
-                    .stop(storage.unwrap_or_else(|| StopReason::Fatal(format!("openraft stopped: {why}"))));
-            }
             // Node 0 is no real leader: a cluster's first snapshot is installed in its name.
             if let Some((id, term)) = now_leading.filter(|(id, _)| *id != 0 && now_leading != leader) {
                 if id != self.node.id() {
@@ -90,9 +88,10 @@ impl Health {
                 leader = now_leading;
                 self.node.metrics.leader_changes.inc();
             }
-            if metrics.changed().await.is_err() {
-                return;
-            }
+        }
+        let running = self.node.raft.metrics().borrow_watched().running_state.clone();
+        if let Err(why) = running {
+            self.node.stop(StopReason::Fatal(format!("openraft stopped: {why}")));
         }
     }
 }

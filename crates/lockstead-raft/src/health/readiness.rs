@@ -93,7 +93,7 @@ impl Health {
                     tls.note_serving();
                 }
                 self.last_success.send_replace(Some(sent));
-                sleep(every).await;
+                self.node.beat.next(every).await;
             } else {
                 sleep(READ_AGAIN).await;
             }

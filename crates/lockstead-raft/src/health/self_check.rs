@@ -9,10 +9,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::Health;
 use crate::consensus::{Term, Voters, answering, are_quorums, resign};
+use crate::host::Beat;
+use crate::store::Machine;
 use crate::vitals::{Trouble, Unanswered, Verdict};
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -80,8 +82,17 @@ impl Health {
                     back_off.begin(limit);
                 }
             }
-            sleep(CHECK_EVERY).await;
+            self.node
+                .beat
+                .next(if verdict.is_all_well() && self.is_log_at_rest() { Beat::CALM } else { CHECK_EVERY })
+                .await;
         }
+    }
+
+    /// Whether all entries of this node's log are synced and applied, so that no sign of its own is about to count.
+    fn is_log_at_rest(&self) -> bool {
+        let applied = self.node.machine.with(Machine::applied_index);
+        self.node.log.unsynced_age().is_zero() && self.node.log.bytes_after(applied) == 0
     }
 
     /// This node's trouble, except those that are normal after a start: the leader's report that it is silent is stale
@@ -138,6 +149,8 @@ fn log_change(logged: &mut Option<&'static str>, trouble: Option<&Trouble>) {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::sleep;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]

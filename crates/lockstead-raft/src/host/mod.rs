@@ -5,6 +5,7 @@
 //! `tests/rust/policy` keeps direct calls out of the other rooms.
 
 mod anchor;
+mod beat;
 mod bounds;
 mod clock;
 mod entropy;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use tokio::sync::{Semaphore, oneshot};
 
 pub(crate) use self::anchor::Anchor;
+pub(crate) use self::beat::Beat;
 pub use self::bounds::Bounds;
 pub use self::clock::{Clock, ClockPair, wall_time};
 pub(crate) use self::clock::{LocalClock, SystemClock, millis};

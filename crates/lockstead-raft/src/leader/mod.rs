@@ -42,7 +42,7 @@ impl Leading {
     /// `queue`.
     pub(crate) async fn run(self, queue: watch::Sender<Option<LeaderQueue>>) {
         let mut last_term = 0;
-        while let Some(term) = Term::begun_after(&self.node.raft, last_term).await {
+        while let Some(term) = Term::begun_after(&self.node.raft, self.node.roles.clone(), last_term).await {
             last_term = term.number();
             // The node records that it has a log before it grants anything. Otherwise the only node of a cluster could
             // lose its log later and pass for a new node.

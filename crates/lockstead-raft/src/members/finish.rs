@@ -19,7 +19,8 @@ impl Members {
     ///
     /// A voter that was being removed stays as a learner. It is removed when the caller repeats its request.
     pub(crate) async fn finish_joint_changes(self: Arc<Self>) {
-        let mut metrics = self.node.raft.server_metrics();
+        let metrics = self.node.raft.server_metrics();
+        let mut roles = self.node.roles.clone();
         loop {
             let left_behind = {
                 let metrics = metrics.borrow_watched();
@@ -29,7 +30,7 @@ impl Members {
                 self.finish_alone().await;
             }
             tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { return },
+                change = roles.next() => if change.is_none() { return },
                 () = sleep(FINISH_AGAIN), if left_behind => {}
             }
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use lockstead_core::NodeId;
 use lockstead_core::units::in_words;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Members;
 use super::change::CHANGE_TIME_MAX;
@@ -21,7 +21,7 @@ use crate::consensus::{Term, member, voters_in_force};
 use crate::host::millis;
 use crate::node::Leader;
 
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const LOOK_EVERY: Duration = Duration::from_millis(600);
 const PROBATION_MAX: Duration = Duration::from_hours(1);
 /// Earlier handovers are forgotten once a preferred voter has led for this long.
 const PROVEN_AFTER: Duration = Duration::from_mins(10);
@@ -64,7 +64,7 @@ impl Members {
     pub(crate) async fn keep_preferring(self: Arc<Self>) {
         let (mut probation, mut healthy_since) = (Probation::default(), BTreeMap::new());
         loop {
-            sleep(LOOK_EVERY).await;
+            self.node.beat.next(LOOK_EVERY).await;
             let leader = Leader::known(&self.node.raft.server_metrics());
             probation.note_leader(leader.filter(|leader| self.is_preferred(leader.id)).map(|leader| leader.term));
             let (candidates, length) = (self.candidates(), probation.length(self.vitals.sign_limit()));
@@ -119,6 +119,8 @@ impl Members {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::sleep;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]

@@ -8,7 +8,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Node;
-use crate::consensus::{Raft, last_quorum_ack};
+use crate::consensus::last_quorum_ack;
 use crate::peer::{LinkError, PeerAnswer, PeerCall};
 use crate::types::{Member, ServerMetricsWatch};
 
@@ -44,8 +44,9 @@ impl Leader {
     }
 
     /// Resolves shortly after this node has seen a later leader. Callers then stop waiting for this one's response.
-    pub(crate) async fn replaced(&self, raft: &Raft) {
-        let mut metrics = raft.server_metrics();
+    pub(crate) async fn replaced(&self, node: &Node) {
+        let metrics = node.raft.server_metrics();
+        let mut roles = node.roles.clone();
         loop {
             let (current_leader, current_term) = {
                 let metrics = metrics.borrow_watched();
@@ -54,7 +55,7 @@ impl Leader {
             if current_leader.is_some_and(|current| current != self.id || current_term > self.term) {
                 break;
             }
-            if metrics.changed().await.is_err() {
+            if roles.next().await.is_none() {
                 break;
             }
         }
@@ -160,7 +161,7 @@ impl Node {
         answer_here: impl FnOnce(Duration) -> F,
     ) -> Result<PeerAnswer, LinkError> {
         let time_left = ends.saturating_duration_since(Instant::now());
-        let replaced = leader.replaced(&self.raft);
+        let replaced = leader.replaced(self);
         if leader.id != self.id() {
             return self.links.ask(leader.id, &leader.member, call, time_left, replaced).await;
         }

@@ -20,9 +20,9 @@ pub(crate) use self::data_dir::{DataDir, open_log};
 pub(crate) use self::leaders::Leader;
 pub use self::leaders::LeaderView;
 use crate::config::ReplicaConfig;
-use crate::consensus::{Contacts, MayVote, Priorities, Raft, StandBack, StartPoint, Timing, has_members};
+use crate::consensus::{Contacts, MayVote, Priorities, Raft, RoleChanges, StandBack, StartPoint, Timing, has_members};
 use crate::error::{StopReason, stop};
-use crate::host::{Host, LocalClock};
+use crate::host::{Beat, Host, LocalClock};
 use crate::identity::{Identity, SetClusterError};
 use crate::metrics::ReplicaMetrics;
 use crate::peer::{Advertised, CallLinks, Dialer, NodeCard};
@@ -34,12 +34,14 @@ pub(crate) struct Node {
     pub(crate) config: ReplicaConfig,
     pub(crate) timing: Timing,
     pub(crate) local_clock: LocalClock,
+    pub(crate) beat: Beat,
     pub(crate) identity: Arc<Identity>,
     pub(crate) card: NodeCard,
     /// Whether this is the first start after a recovery. The node may have any addresses then, since its disk may have
     /// moved to another host, and nobody knows the new cluster yet.
     pub(crate) is_just_recovered: bool,
     pub(crate) raft: Raft,
+    pub(crate) roles: RoleChanges,
     pub(crate) log: LogStore,
     pub(crate) machine: StateMachine,
     pub(crate) dialer: Dialer,
@@ -158,8 +160,11 @@ impl Node {
         let reason = match reason {
             // During a shutdown openraft ends on purpose, which is no failure.
             StopReason::Fatal(_) if self.stopping.is_cancelled() => return,
-            // openraft may stop over a failed write before the log's thread has reported it.
-            StopReason::Fatal(_) => self.log.fault().map_or(reason, StopReason::Storage),
+            // openraft may stop over a failed write of a snapshot, or of the log before its thread has reported it.
+            StopReason::Fatal(_) => {
+                let fault = self.machine.fault().map(str::to_owned).or_else(|| self.log.fault());
+                fault.map_or(reason, StopReason::Storage)
+            }
             _ => reason,
         };
         stop(&self.stop_reason, reason);

@@ -18,7 +18,7 @@ use futures::FutureExt;
 use lockstead_core::GiveBack;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, yield_now};
 use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
@@ -151,6 +151,10 @@ async fn write_answers<P: PeerService>(
     let mut buffer = Vec::new();
     loop {
         server.wake.notified().await;
+        // tokio runs a woken task next, so each of the calls that finish together would otherwise get a write of its own.
+        if !lock(&server.state).running.is_empty() {
+            yield_now().await;
+        }
         server.take_unsent(&mut buffer);
         timeout(timing.silence_max, writer.write(&buffer)).await??;
     }

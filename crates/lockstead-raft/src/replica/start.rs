@@ -16,13 +16,13 @@ use crate::archive::{self, Archive};
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
-    Contacts, Elections, KnownCommit, LeaderContact, MayVote, MayVoteTask, Priorities, Raft, RaftHandle, StandBack,
-    StartPoint, Timing, heartbeat_pause, member, membership_id, raft_config, start_raft,
+    Contacts, Elections, KnownCommit, LeaderContact, MayVote, MayVoteTask, Priorities, Raft, RaftHandle, RoleChanges,
+    StandBack, StartPoint, Timing, heartbeat_pause, member, membership_id, raft_config, start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::feed::LockLog;
 use crate::health::Health;
-use crate::host::{Host, Listener, LocalClock};
+use crate::host::{Beat, Host, Listener, LocalClock};
 use crate::identity::{Identity, migrate};
 use crate::leader::{Leading, LocalLeader, Quorum, RaftQuorum, RestatingRule};
 use crate::lifecycle::Founder;
@@ -173,6 +173,8 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     let raft =
         raft.map_err(|why| OpenError::Io { path: config.data_dir.clone(), source: std::io::Error::other(why) })?;
     let (tasks, stopping) = (TaskTracker::new(), CancellationToken::new());
+    let (roles, follow_roles) = RoleChanges::of(raft.server_metrics());
+    tasks.spawn(stopping.clone().run_until_cancelled_owned(follow_roles));
     let lock_log = (!config.logged_prefixes.is_empty()).then(|| {
         let (lock_log, writer) = LockLog::new(host.clone(), &config.logged_prefixes);
         tasks.spawn(writer);
@@ -191,6 +193,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     Ok(Node {
         links: CallLinks::new(dialer.clone(), tasks.clone(), stopping.clone()),
         local_clock: LocalClock::start(host.clock.clone()),
+        beat: Beat::start(),
         is_just_recovered: identity.is_recovered() && has_first_membership(&raft),
         contacts: Contacts::default(),
         start_point: StartPoint::default(),
@@ -204,6 +207,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         identity,
         card,
         raft,
+        roles,
         log,
         machine,
         dialer,
@@ -254,6 +258,7 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
     let may_vote_task = MayVoteTask {
         may_vote: may_vote.clone(),
         raft: raft.clone(),
+        roles: node.roles.clone(),
         machine: node.machine.clone(),
         dialer: dialer.clone(),
         known_commit: known_commit.clone(),
@@ -262,6 +267,8 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
     node.spawn(may_vote_task.run());
     let elections = Elections {
         raft: raft.clone(),
+        roles: node.roles.clone(),
+        beat: node.beat,
         timing: node.timing,
         leader_contact: leader_contact.clone(),
         may_vote: may_vote.clone(),
@@ -276,7 +283,8 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
     };
     node.spawn(elections.run());
     let asked = Arc::clone(node);
-    node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone(), move || asked.active_leader().is_some()));
+    let has_leader = move || asked.active_leader().is_some();
+    node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone(), node.beat, has_leader));
     let (incarnation, start_point) = (node.card.incarnation, node.start_point.clone());
     RaftHandle {
         raft: raft.clone(),

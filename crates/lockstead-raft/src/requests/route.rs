@@ -205,7 +205,7 @@ impl Requests {
         let given_up = async {
             tokio::select! {
                 () = self.until_drained() => {}
-                () = to.replaced(&self.node.raft) => {}
+                () = to.replaced(&self.node) => {}
             }
         };
         let answer = match self.node.links.ask(to.id, &to.member, call, time_left, given_up).await {

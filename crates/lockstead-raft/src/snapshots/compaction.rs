@@ -18,11 +18,12 @@ use openraft::errors::Fatal;
 use tokio::time::{Instant, sleep};
 
 use super::Snapshots;
+use crate::host::Beat;
 use crate::node::Node;
 use crate::store::Machine;
 use crate::types::{LogId, RaftMetrics, TypeConfig};
 
-/// The interval at which a node checks whether a snapshot is due.
+/// The interval at which a node checks whether a snapshot is due, while its log grows.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The shorter interval while a snapshot is being built, so that the log is purged soon after it.
 const WHILE_BUILDING: Duration = Duration::from_millis(10);
@@ -42,6 +43,7 @@ impl Snapshots {
 
     async fn compact_when_due(&self) -> Result<(), Fatal<TypeConfig>> {
         let (mut last_made, mut counted) = (Instant::now(), (0, 0));
+        let mut last_written = 0;
         loop {
             let made = self.node.machine.with(Machine::snapshots_made);
             if made != counted {
@@ -57,7 +59,10 @@ impl Snapshots {
                 self.node.raft.trigger().snapshot().await?;
             }
             self.purge(newest).await?;
-            sleep(if is_due { WHILE_BUILDING } else { CHECK_EVERY }).await;
+            let written = self.node.log.bytes_written();
+            let has_grown = std::mem::replace(&mut last_written, written) != written;
+            let period = if has_grown { CHECK_EVERY } else { Beat::CALM };
+            self.node.beat.next(if is_due { WHILE_BUILDING } else { period }).await;
         }
     }
 

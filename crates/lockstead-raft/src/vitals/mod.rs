@@ -26,7 +26,6 @@ use futures::stream::FuturesUnordered;
 use lockstead_api::{ClusterAnswer, MemberBody, MemberVitals};
 use lockstead_core::{NodeId, WallTime};
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::sleep;
 
 use self::cluster_time::WallClocks;
 use self::narrow::NarrowLinks;
@@ -34,13 +33,13 @@ use self::progress::Progress;
 pub(crate) use self::reach::Unanswered;
 pub(crate) use self::verdict::{Trouble, Verdict};
 use crate::consensus::{SLOW_SYNC, Voters, are_quorums, members, silent};
-use crate::host::millis;
+use crate::host::{Beat, millis};
 use crate::node::Node;
 use crate::peer::{CallLinks, PeerAnswer, PeerCall, Signs, Standing, Vitals, lock};
 use crate::types::Member;
 
 /// The interval between two polls of a member.
-const POLL_AGAIN: Duration = Duration::from_millis(300);
+const POLL_AGAIN: Duration = Beat::CALM;
 
 /// The last vitals of each other member.
 pub(crate) struct VitalsPoll {
@@ -187,7 +186,7 @@ impl VitalsPoll {
                     (id, has_quorum)
                 });
             }
-            let mut pause = pin!(sleep(POLL_AGAIN));
+            let mut pause = pin!(self.node.beat.next(POLL_AGAIN));
             loop {
                 tokio::select! {
                     () = &mut pause => break,
@@ -213,6 +212,7 @@ impl VitalsPoll {
         if let Ok(PeerAnswer::Vitals(vitals)) = answer
             && Duration::from_micros(took_us) <= time_max
         {
+            self.node.contacts.note_poll(id, Duration::from_micros(took_us));
             self.node.priorities.set(id, standing.map(|standing| standing.priority));
             self.readings().insert(id, Reading { vitals, signs, standing, taken_us: sent_us + took_us / 2 });
         }

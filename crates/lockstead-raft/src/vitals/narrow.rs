@@ -41,7 +41,10 @@ impl NarrowLinks {
                         let took = began.elapsed().clamp(PROBE_EVERY, node.timing.answer());
                         *lock(&self.0).entry(*id).or_default() += took;
                     }
-                    Some(false) => drop(lock(&self.0).remove(id)),
+                    Some(false) => {
+                        lock(&self.0).remove(id);
+                        node.contacts.note_connection(*id);
+                    }
                     None => {}
                 });
             join_all(probes).await;

@@ -100,6 +100,11 @@ impl Verdict {
         self.troubles.get(&id)
     }
 
+    /// Whether there is a leader, and no member has a trouble.
+    pub(crate) fn is_all_well(&self) -> bool {
+        self.leader.is_some() && self.troubles.is_empty()
+    }
+
     /// Whether the healthy voters are a quorum.
     pub(crate) fn has_quorum(&self) -> bool {
         are_quorums(&self.voters, &self.healthy_voters)

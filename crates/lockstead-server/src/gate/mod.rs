@@ -46,6 +46,9 @@ const REFUSALS_PER_SECOND: u32 = 10;
 const HISTORY_SEARCHES_PER_SECOND: u32 = 200;
 /// The pause between two measurements of how long a task waits for a worker thread.
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
+/// The same after a second in which the workers were busy, and tasks were late, for less than `IDLE_BELOW`.
+const IDLE_PROBE_PAUSE: Duration = Duration::from_millis(500);
+const IDLE_BELOW: Duration = Duration::from_millis(25);
 /// The least time between two warnings about an overload.
 const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -162,11 +165,13 @@ impl<N: Locks> Gate<N> {
     {
         let (mut warned_at, mut warned_of_renewals_at) = (None, None);
         let mut renewal_load = RenewalLoad::default();
+        let mut pause = PROBE_PAUSE;
         loop {
             let began = Instant::now();
+            let busy_before = workers.busy_time();
             while began.elapsed() < Duration::from_secs(1) {
-                let due = Instant::now() + PROBE_PAUSE;
-                sleep(PROBE_PAUSE).await;
+                let due = Instant::now() + pause;
+                sleep(pause).await;
                 workers.take_a_turn().await;
                 self.load.note_delay(due.elapsed());
             }
@@ -176,6 +181,8 @@ impl<N: Locks> Gate<N> {
             let of_leader = self.node.vitals(&view).into_iter().find(|vitals| Some(vitals.id) == view.leader);
             let sync = Duration::from_micros(of_leader.and_then(|vitals| vitals.sync_us).unwrap_or(0));
             let delay = self.load.end_second(began.elapsed(), sync, &self.waiting_room, name_of);
+            let is_idle = delay.max(workers.busy_time().saturating_sub(busy_before)) < IDLE_BELOW;
+            pause = if is_idle { IDLE_PROBE_PAUSE } else { PROBE_PAUSE };
             metrics.queue_delay.set(delay.as_secs_f64());
             metrics.waiting_room_used.set(ratio(room_percent));
             warn_rarely(&mut warned_at, self.load.overload().as_ref().map(Overload::in_words));

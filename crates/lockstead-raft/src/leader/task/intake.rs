@@ -146,7 +146,7 @@ impl LeaderTask<'_> {
     async fn wait_for_work(&mut self) -> Result<(), TermEnd> {
         loop {
             let wake = self.next_wake();
-            let sample = Instant::now() + self.gap_max / 3;
+            let sample = self.node.beat.end_of(self.gap_max / 3);
             tokio::select! {
                 biased;
                 () = self.term.lost() => return Err(TermEnd::TermLost),
