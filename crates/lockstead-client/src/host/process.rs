@@ -1,6 +1,7 @@
 //! The process: its labels, and the state that all its clients share.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::{env, process};
 
@@ -11,11 +12,12 @@ pub(crate) type PerProcess<T> = LazyLock<T>;
 
 /// What others see of a holder that says nothing else of itself.
 pub(crate) fn this_program() -> BTreeMap<String, String> {
-    let program = env::current_exe().unwrap_or_default();
+    // The name takes a path walk through /proc. A fork keeps it, unlike the process id.
+    static PROGRAM: PerProcess<PathBuf> = PerProcess::new(|| env::current_exe().unwrap_or_default());
     let known = [
         ("host", host_name()),
         ("pid", process::id().to_string()),
-        ("program", program.file_name().unwrap_or_default().to_string_lossy().into_owned()),
+        ("program", PROGRAM.file_name().unwrap_or_default().to_string_lossy().into_owned()),
     ];
     known.map(|(key, value)| (key.to_owned(), value)).into()
 }
