@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.bench import costs, exec_queue, guards, page, redis, waits, watchers
+from tests.bench import costs, exec_queue, guards, idle, page, redis, waits, watchers
 from tests.bench.common import RunError
 from tests.bench.peers import alive, compare, report, strain
 from tests.support import product
@@ -31,6 +31,7 @@ BENCHMARKS = {
     "page": (page.__doc__, page.add_options, page.run),
     "waits": (waits.__doc__, waits.add_options, waits.run),
     "exec-queue": (exec_queue.__doc__, exec_queue.add_options, exec_queue.run),
+    "idle": (idle.__doc__, idle.add_options, idle.run),
     "costs": (costs.__doc__, None, costs.run),
 }
 RELEASE_BUILD = product.TARGET / "release/lockstead"

@@ -7,11 +7,11 @@ them that adds the round trip. Callers talk to the leader, without a delay.
 Each new cluster first runs under load until its rate is flat: for 90 s at most, and ZooKeeper for at least 30 s. The
 report names a system that was still getting faster. Each system is then measured with one Go client for all callers
 (shared), and with one for each caller (separate). At 0 ms Lockstead is also measured with `lockstead bench` (single,
-combined).
+combined), and floor.c shows the limit that this machine sets for one caller.
 
-It needs Linux, Go 1.26, Python 3.11, and Debian's packages zookeeper and redis-server. It builds the etcd that go.mod
-names, which takes some minutes the first time. The data is in $TMPDIR, or else in /var/tmp: that must be a disk, not
-memory. The ports 25001 to 25130 must be free.
+It needs Linux, cc, Go 1.26, Python 3.11, and Debian's packages zookeeper and redis-server. It builds the etcd that
+go.mod names, which takes some minutes the first time. The data is in $TMPDIR, or else in /var/tmp: that must be a disk,
+not memory. The ports 25001 to 25130 must be free.
 """
 
 import argparse
@@ -63,6 +63,7 @@ def prepare(options: argparse.Namespace, work: Path) -> dict[str, str]:
     """Builds what is written in Go, prints the versions, and returns the server program of each system."""
     check_disk(work)
     output("go", "-C", HERE, "build", "-o", work, "./callers", "./relay")
+    output("cc", "-O2", "-o", work / "floor", HERE / "floor.c")
     known = {"zookeeper": "java", "redis": "redis-server", "lockstead": options.program, "baseline": options.baseline}
     if "etcd" in options.systems:
         known["etcd"] = output("go", "-C", HERE, "tool", "-n", "go.etcd.io/etcd/server/v3").strip()
@@ -96,6 +97,9 @@ def measure_all(options: argparse.Namespace, work: Path, saved: TextIO) -> list[
             if round_trip_ms:
                 print(f"round trip through the relay: {measured_ms:.2f} ms", file=sys.stderr)
             for system in [*programs] * pace.rounds:
+                if system == "lockstead" and not round_trip_ms and plan.ONE_CALLER in options.loads:
+                    rate = float(output(work / "floor", work, str(pace.rate_seconds)))
+                    record(Result(0, "floor", "separate", plan.ONE_CALLER, {"per_second": rate}))
                 if system != "redis" or not round_trip_ms:
                     Turn(system, programs[system], round_trip_ms, pace, work).take(options.loads, record)
     return results

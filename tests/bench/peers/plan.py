@@ -36,6 +36,7 @@ class Load(NamedTuple):
 
 
 CYCLES = [Load("acquire", callers) for callers in (1, 16, 64, 256)]
+ONE_CALLER = CYCLES[0]
 RENEWALS, RENEWALS_SATURATED, LATENCY = Load("renew", 64), Load("renew", SATURATING), Load("latency", BUSY)
 # The saturating load is last, because it leaves thousands of locks behind.
 LOADS = [*CYCLES, LATENCY, RENEWALS, RENEWALS_SATURATED]

@@ -36,6 +36,7 @@ REPLICATED = [
     for form, clients in GO_CLIENTS.items()
 ]
 REDIS = [Row(f"Redis, 1 node, {clients}", "redis", form, "#c9825b") for form, clients in GO_CLIENTS.items()]
+FLOOR = Row("The limit: only send and sync", "floor", "separate", chart.GREY)
 LOCKSTEAD = [
     Row(f"{name}, {client}", system, form, colour)
     for name, system, colour in [("Baseline", "baseline", "#8f7ad6"), ("Lockstead", "lockstead", "#2f81f7")]
@@ -71,7 +72,7 @@ def of_row(results: list[Result], row: Row, round_trip_ms: int) -> list[Result]:
 def medians(results: list[Result], round_trip_ms: int) -> dict[Row, Cells]:
     """Returns the rows that were measured at a round trip."""
     rows: dict[Row, Cells] = {}
-    for row in [*REPLICATED, *REDIS, *LOCKSTEAD]:
+    for row in [FLOOR, *REPLICATED, *REDIS, *LOCKSTEAD]:
         own = of_row(results, row, round_trip_ms)
         for column in COLUMNS:
             if value := plan.median_of((result for result in own if result.load == column.load), column.figure):
