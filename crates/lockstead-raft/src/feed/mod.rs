@@ -32,6 +32,8 @@ pub struct Feed {
     ring: Ring,
     /// The index of the last entry whose events are in the ring.
     applied: u64,
+    /// The ring may lack renewals up to this position.
+    renewals_known_after: Position,
     /// The first set wakes the watchers that want renewals, and the second wakes those that don't.
     wakers: [Wakers; 2],
     past: Past,
@@ -100,7 +102,8 @@ impl Cursor {
 
 impl Feed {
     pub(crate) fn new(clock: Arc<dyn Clock>, ring: Ring) -> Self {
-        Self { ring, applied: 0, wakers: Default::default(), past: Past::new(clock) }
+        let past = Past::new(clock);
+        Self { ring, applied: 0, renewals_known_after: Position::default(), wakers: Default::default(), past }
     }
 
     /// Places a cursor at the table's present state.
@@ -110,8 +113,9 @@ impl Feed {
 
     /// Places a cursor after `position`. False if this node doesn't know all events from there on.
     pub fn place_after(&self, cursor: &mut Cursor, position: Position) -> bool {
-        cursor.next = self.ring.number_after(position).filter(|_| position <= self.position());
         (cursor.after, cursor.wakeup) = (position, None);
+        let is_known = position <= self.position() && !self.lacks_renewals_for(cursor);
+        cursor.next = self.ring.number_after(position).filter(|_| is_known);
         cursor.next.is_some()
     }
 
@@ -122,6 +126,9 @@ impl Feed {
             // The events before the one that woke this watcher were for others, so it doesn't matter if they have left
             // the ring.
             cursor.next = Some(wakeup.woken_by().unwrap_or(self.ring.next_number()));
+        }
+        if self.lacks_renewals_for(cursor) {
+            return None;
         }
         let next = cursor.next.as_mut()?;
         let (mut seen, mut bytes, mut looked_at) = (Vec::new(), 0, 0);
@@ -213,22 +220,22 @@ impl Feed {
         self.applied = self.applied.max(index);
     }
 
-    /// Adds an event only to the history and to `--log-locks`. Its entry needs [`Feed::forget_events`].
-    pub(crate) fn record(&mut self, time: LeaseTime, event: &Event) {
-        self.past.note(time, event);
+    /// Notes that the renewals of this entry make no events. A watcher that wants those has to start again.
+    pub(crate) fn skip_renewals(&mut self, index: u64) {
+        self.renewals_known_after = Position::end_of(index);
+        self.wakers[0].wake_all(self.ring.next_number());
     }
 
-    /// Makes every watcher start again that has not read beyond this entry.
-    pub(crate) fn forget_events(&mut self, index: u64) {
-        for wakers in &mut self.wakers {
-            wakers.wake_all(self.ring.next_number());
-        }
-        self.ring.restart(index);
+    fn lacks_renewals_for(&self, cursor: &Cursor) -> bool {
+        cursor.has_renewals && cursor.after < self.renewals_known_after
     }
 
     /// Notes that the events up to this entry are unknown, because a snapshot has replaced the entries.
     pub(crate) fn skip_to(&mut self, index: u64) {
-        self.forget_events(index);
+        for wakers in &mut self.wakers {
+            wakers.wake_all(self.ring.next_number());
+        }
+        self.ring.restart(index);
         // A node also starts from a snapshot when it founds or joins a cluster. It has applied nothing then, so its log
         // lines have no gap.
         if std::mem::replace(&mut self.applied, index) > 0 {

@@ -56,8 +56,8 @@ pub(crate) struct Machine {
     pub(crate) membership: StoredMembership,
     /// The table is complete once the log is applied up to this index.
     pub(crate) built_at: u64,
-    /// The entries up to this index were far from the log's end at the start, so the ring would forget their events anyway.
-    /// Their replay feeds only the history. Events of renewals would take most of its time.
+    /// The entries up to this index were far from the log's end at the start. Their renewals make no events, which would
+    /// take a third of the replay's time, only for the ring to forget nearly all of them.
     far_upto: u64,
     /// The addresses of removed members, in lower case. The set only grows, so the log may be replayed over it.
     vacated: BTreeSet<String>,
@@ -237,8 +237,8 @@ impl Machine {
         let applied = if !self.is_complete() {
             self.table.apply_encoded(index, term, &bytes.0)
         } else if index <= self.far_upto {
-            self.feed.forget_events(index);
-            self.table.replay(index, term, &bytes.0, &mut |time, event| self.feed.record(time, &event))
+            self.feed.skip_renewals(index);
+            self.table.replay(index, term, &bytes.0, &mut |time, event| self.feed.push(time, event))
         } else {
             self.table.apply_with_events(index, term, &bytes.0, &mut |time, event| self.feed.push(time, event))
         };

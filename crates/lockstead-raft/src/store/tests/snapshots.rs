@@ -458,9 +458,17 @@ async fn a_long_replay_gives_the_same_table_and_history_and_no_watcher_misses_a_
     node.machine = StateMachine::open(host, &snapshots, node.log.clone(), ClusterCell::default()).unwrap();
     node.machine.lock().feed.begin_history(Recorded { history: History::new(1 << 20), upto: None, has_gap: false });
     let mut cursor = Cursor::new(Watched::Prefix(String::new()), true);
+    node.machine.lock().feed.place_now(&mut cursor);
     let far = super::read(&mut node.log, 0..4).await;
     node.apply(far).await;
-    assert!(!node.machine.lock().feed.place_after(&mut cursor, Position::end_of(2)));
+    {
+        let feed = &mut node.machine.lock().feed;
+        assert!(feed.read(&mut cursor, usize::MAX).is_none());
+        assert!(!feed.place_after(&mut cursor, Position::end_of(2)));
+        let mut without_renewals = Cursor::new(Watched::Prefix(String::new()), false);
+        assert!(feed.place_after(&mut without_renewals, Position::end_of(0)));
+        assert_eq!(feed.read(&mut without_renewals, usize::MAX).unwrap().len(), 4);
+    }
     node.recover().await;
 
     assert_eq!(node.state(), before);
