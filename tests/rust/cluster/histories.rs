@@ -86,7 +86,8 @@ fn a_node_that_is_new_or_has_missed_entries_gets_the_history_from_the_others() {
         let first_end = whole["holds"][40]["ended_at"].as_str();
         let is_whole = |its: &Value| its["holds"] == whole["holds"] && its["since"].as_str() <= first_end;
         eventually("it has all holds", secs(30), || Some(history(cluster.api(id), "prefix=")).filter(is_whole));
-        assert!(cluster.api(id).metric("snapshots_installed_total") > Some(0.0));
+        let installs = || cluster.api(id).metric("snapshots_installed_total").filter(|count| *count > 0.0);
+        eventually("the install is counted", secs(30), installs);
     }
 }
 

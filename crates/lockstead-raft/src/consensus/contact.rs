@@ -8,18 +8,19 @@
 //! all that it would: the member answers, within its usual round trip, and takes new connections.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_api::MemberBody;
 use lockstead_core::NodeId;
 use lockstead_core::units::in_words;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::Instant;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
 use super::raft::Raft;
 use crate::host::{Beat, millis};
-use crate::peer::Dialer;
+use crate::peer::{Dialer, lock};
 use crate::types::Member;
 
 /// The interval between two probes of a member.
@@ -37,8 +38,8 @@ pub(crate) struct Contact {
     /// The time of the member's last answer. Until it has answered, this is the time of the first probe.
     answered: Instant,
     missed: u32,
-    /// The round trip of a poll that the member has answered since the last round of probes began.
-    poll: Option<Duration>,
+    /// When the member last answered a poll, and the round trip of that poll.
+    poll: Option<(Instant, Duration)>,
     /// The time at which `vitals` last opened a connection to the member.
     connected: Option<Instant>,
 }
@@ -52,11 +53,8 @@ impl Contact {
         Self { answered: Instant::now(), missed: 0, ..self }
     }
 
-    /// Whether a probe could tell anything new. Each poll counts for one call of this.
-    fn needs_probe(&mut self, round_trip: Duration) -> bool {
-        let answers_as_usual = self.poll.take().is_some_and(|took| took.abs_diff(round_trip) <= ROUND_TRIP_CHANGE_MAX);
-        let takes_connections = self.connected.is_some_and(|at| at.elapsed() <= CONNECTION_AGE_MAX);
-        self.missed > 0 || !answers_as_usual || !takes_connections
+    fn takes_connections(self) -> bool {
+        self.missed == 0 && self.connected.is_some_and(|at| at.elapsed() <= CONNECTION_AGE_MAX)
     }
 
     pub(crate) fn is_lost(self) -> bool {
@@ -71,20 +69,24 @@ impl Contact {
 
 /// This node's contact with all other members. Clones share their state.
 #[derive(Clone, Default)]
-pub(crate) struct Contacts(Arc<Mutex<BTreeMap<NodeId, Contact>>>);
+pub(crate) struct Contacts {
+    known: Arc<Mutex<BTreeMap<NodeId, Contact>>>,
+    new_poll: Arc<Notify>,
+}
 
 impl Contacts {
     pub(crate) fn get(&self) -> BTreeMap<NodeId, Contact> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.known).clone()
     }
 
     pub(crate) fn is_lost(&self, id: NodeId) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&id).is_some_and(|contact| contact.is_lost())
+        self.of(id).is_some_and(Contact::is_lost)
     }
 
     /// Notes that a member has answered a poll on a connection that was open already.
     pub(crate) fn note_poll(&self, id: NodeId, round_trip: Duration) {
-        self.update(id, |contact| contact.poll = Some(round_trip));
+        self.update(id, |contact| contact.poll = Some((Instant::now(), round_trip)));
+        self.new_poll.notify_waiters();
     }
 
     /// Notes that a member has answered on a new connection.
@@ -92,8 +94,31 @@ impl Contacts {
         self.update(id, |contact| contact.connected = Some(Instant::now()));
     }
 
-    fn update<T>(&self, id: NodeId, change: impl FnOnce(&mut Contact) -> T) -> Option<T> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&id).map(change)
+    fn update(&self, id: NodeId, change: impl FnOnce(&mut Contact)) {
+        lock(&self.known).entry(id).and_modify(change);
+    }
+
+    fn of(&self, id: NodeId) -> Option<Contact> {
+        lock(&self.known).get(&id).copied()
+    }
+
+    /// Whether a probe could tell anything new. That takes a round trip to find out, because only the poll of this same
+    /// beat counts. With an earlier poll, a loss would be noticed a beat later.
+    async fn needs_probe(&self, id: NodeId, round_trip: Duration) -> bool {
+        if !self.of(id).is_some_and(Contact::takes_connections) {
+            return true;
+        }
+        let began = Instant::now();
+        let poll = timeout(round_trip + ROUND_TRIP_CHANGE_MAX, async {
+            loop {
+                let new_poll = self.new_poll.notified();
+                match self.of(id).and_then(|contact| contact.poll) {
+                    Some((at, took)) if at + ROUND_TRIP_CHANGE_MAX >= began => return took,
+                    _ => new_poll.await,
+                }
+            }
+        });
+        !poll.await.is_ok_and(|took| took.abs_diff(round_trip) <= ROUND_TRIP_CHANGE_MAX)
     }
 
     /// Probes all other members and logs the changes, until the future is dropped.
@@ -103,12 +128,11 @@ impl Contacts {
             let (mut voters, others) = members(&raft);
             let asked_at = Instant::now();
             let asking = others.iter().map(async |(id, member)| {
-                let round_trip = dialer.round_trip(*id).usual();
-                let needs_probe = self.update(*id, |contact| contact.needs_probe(round_trip)).unwrap_or(true);
+                let needs_probe = self.needs_probe(*id, dialer.round_trip(*id).usual()).await;
                 let is_there = !needs_probe || dialer.is_there(*id, member).await;
                 // A member that is back must not stay lost until the probe of another has timed out.
                 if is_there {
-                    let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut known = lock(&self.known);
                     let contact = known.entry(*id).or_insert(Contact::new(asked_at));
                     *contact = contact.answering();
                 }
@@ -133,7 +157,7 @@ impl Contacts {
     }
 
     fn record_probes(&self, asked_at: Instant, answers: &[(NodeId, bool)]) -> BTreeMap<NodeId, Contact> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.known);
         let contact = |(id, is_there): &(NodeId, bool)| {
             let before = known.get(id).copied().unwrap_or(Contact::new(asked_at));
             let missed = Contact { missed: before.missed.saturating_add(1), ..before };
@@ -207,24 +231,34 @@ impl LoggedLosses {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::sleep;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn a_probe_is_left_out_only_while_other_calls_show_all_that_it_would() {
         let usual = Duration::from_millis(30);
-        let mut well = Contact { poll: Some(usual), connected: Some(Instant::now()), ..Contact::new(Instant::now()) };
-        for mut doubtful in [
-            Contact { poll: Some(usual * 2), ..well },
-            Contact { poll: Some(usual / 2), ..well },
-            Contact { connected: None, ..well },
-            Contact { missed: 1, ..well },
-        ] {
-            assert!(doubtful.needs_probe(usual), "{doubtful:?}");
+        let contacts = Contacts::default();
+        let needs_probe_beside_poll = async |took| {
+            sleep(PROBE_AGAIN).await;
+            let poll = async {
+                sleep(took).await;
+                contacts.note_poll(2, took);
+            };
+            tokio::join!(contacts.needs_probe(2, usual), poll).0
+        };
+        contacts.record_probes(Instant::now(), &[(2, true)]);
+        for took in [usual * 2, usual / 2, usual] {
+            contacts.note_connection(2);
+            assert_eq!(needs_probe_beside_poll(took).await, took != usual, "{took:?}");
         }
-        assert!(!well.needs_probe(usual));
-        assert!(well.needs_probe(usual), "the next poll is missing");
-        tokio::time::advance(CONNECTION_AGE_MAX * 2).await;
-        assert!(Contact { poll: Some(usual), ..well }.needs_probe(usual), "only old connections may work");
+        sleep(PROBE_AGAIN).await;
+        assert!(contacts.needs_probe(2, usual).await, "this beat's poll is missing");
+        sleep(CONNECTION_AGE_MAX).await;
+        assert!(needs_probe_beside_poll(usual).await, "only old connections may work");
+        contacts.note_connection(2);
+        contacts.record_probes(Instant::now(), &[(2, false)]);
+        assert!(needs_probe_beside_poll(usual).await, "only a probe makes up for a missed one");
     }
 
     /// Returns the lines that node 1 logs after each probe. Probes are 10 s apart, and each item of `probes` lists the

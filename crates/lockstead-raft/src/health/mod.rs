@@ -24,7 +24,7 @@ use crate::node::Node;
 use crate::requests::Requests;
 use crate::vitals::VitalsPoll;
 
-const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(600);
+const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct Health {
     node: Arc<Node>,

@@ -82,10 +82,8 @@ impl Health {
                     back_off.begin(limit);
                 }
             }
-            self.node
-                .beat
-                .next(if verdict.is_all_well() && self.is_log_at_rest() { Beat::CALM } else { CHECK_EVERY })
-                .await;
+            let is_calm = verdict.is_all_well() && self.is_log_at_rest();
+            self.node.beat.next(if is_calm { Beat::CALM } else { CHECK_EVERY }).await;
         }
     }
 
