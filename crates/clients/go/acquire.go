@@ -17,7 +17,7 @@ func (a acquisition) request() request {
 }
 
 // acquire takes a lock, and also returns until when to count on it. It returns no token that a late release could end.
-func (c *Client) acquire(ctx context.Context, body *acquisition, b budget) (grant, time.Duration, error) {
+func (c *Client) acquire(ctx context.Context, body *acquisition, b budget) (*grant, time.Duration, error) {
 	if b.wait > 0 {
 		body.holds = holdsOf(ctx)
 		key := body.waitKey()
@@ -52,22 +52,23 @@ func (c *Client) acquire(ctx context.Context, body *acquisition, b budget) (gran
 			return granted, deadline, nil
 		}
 		if err := c.repeatRelease(ctx, release, b); err != nil {
-			return grant{}, 0, err
+			return nil, 0, err
 		}
 	}
 }
 
 // obtain is askUntilValid, once the client has a place for it.
 //
-// In a surge, tens of thousands of callers wait in here. So it has few variables, or each goroutine would double its stack.
-func (c *Client) obtain(ctx context.Context, body *acquisition, b budget) (grant, time.Duration, error) {
+// In a surge, tens of thousands of callers wait in here. So this function and those that call it have few variables,
+// and pass large values by pointer. Otherwise each goroutine would double its stack.
+func (c *Client) obtain(ctx context.Context, body *acquisition, b budget) (*grant, time.Duration, error) {
 	asked := body.claim()
 	if err := processRegistry.awaitReleases(ctx, c, asked, b); err != nil {
-		return grant{}, 0, err
+		return nil, 0, err
 	}
 	ticket, err := c.admission.enter(ctx, b)
 	if err != nil {
-		return grant{}, 0, err
+		return nil, 0, err
 	}
 	defer ticket.close()
 	b.timeout += ticket.extraTime
@@ -75,7 +76,7 @@ func (c *Client) obtain(ctx context.Context, body *acquisition, b budget) (grant
 }
 
 // askUntilValid asks until it has a grant that is still valid, and also returns until when to count on it.
-func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked claim, b budget, ticket *ticket) (grant, time.Duration, error) {
+func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked claim, b budget, ticket *ticket) (*grant, time.Duration, error) {
 	body := *wanted
 	body.Metadata = metadata(body.Labels)
 	hasWaited := false
@@ -112,11 +113,11 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 			if deadline := granted.deadline(won.sent); now() < deadline {
 				if t.isClean() {
 					t.closeAll()
-					return granted, deadline, nil
+					return &granted, deadline, nil
 				}
 				left := &leftovers{tries: t, body: body, kept: granted.Fence}
 				left.cleanUp(min(c.nodes.cleanUpTime(), (deadline-now())/8)) // Nobody renews the lock meanwhile.
-				return granted, deadline, nil
+				return &granted, deadline, nil
 			}
 			late = won // The cluster may count this grant for longer than we may.
 		}
@@ -140,6 +141,6 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 			err = &Error{Kind: ErrUnavailable, Message: "no node could decide: " + won.node.address +
 				": the answer came after the lock had expired: use a longer TTL"}
 		}
-		return grant{}, 0, err
+		return nil, 0, err
 	}
 }

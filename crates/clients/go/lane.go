@@ -202,8 +202,9 @@ func (c *Client) sendTogether(l *lane, b *batch) {
 }
 
 func (c *Client) sendWithinGrace(x *try) {
-	ctx, cancel := context.WithTimeoutCause(x.context(), grace, errSilent)
-	defer cancel()
+	ctx, cancel := x.contextAndCancel()
+	silence := time.AfterFunc(grace, func() { cancel(errSilent) }) // cheaper than a second context
+	defer silence.Stop()
 	c.send(ctx, &x.exchange)
 }
 

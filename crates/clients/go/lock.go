@@ -99,15 +99,15 @@ func (l Locker) Lock(ctx context.Context, name string, options Options) (*Lock, 
 	return l.client.lock(ctx, body, l.client.budget(options.Wait))
 }
 
-func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, error) {
-	inFlight := processRegistry.beginAcquire(c, &body)
+func (c *Client) lock(ctx context.Context, body *acquisition, b budget) (*Lock, error) {
+	inFlight := processRegistry.beginAcquire(c, body)
 	defer processRegistry.endAcquire(inFlight)
 	for {
-		granted, deadline, err := c.acquire(ctx, &body, b)
+		granted, deadline, err := c.acquire(ctx, body, b)
 		if err != nil {
 			return nil, err
 		}
-		h := c.newHold(ctx, body.narrowedTo(granted), granted)
+		h := c.newHold(ctx, body, granted)
 		if !processRegistry.add(inFlight, h, deadline) {
 			h.end(nil)
 			continue
@@ -119,7 +119,8 @@ func (c *Client) lock(ctx context.Context, body acquisition, b budget) (*Lock, e
 	}
 }
 
-func (c *Client) newHold(ctx context.Context, body acquisition, granted grant) *hold {
+func (c *Client) newHold(ctx context.Context, asked *acquisition, granted *grant) *hold {
+	body := asked.narrowedTo(*granted)
 	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
 	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
 	h.isScheduled = body.due != nil

@@ -120,14 +120,20 @@ func New(endpoints string, options ...Option) (*Client, error) {
 // [ErrHeld]. The lock ends after ttl unless you renew it; 0 means 30 s.
 func (c *Client) Acquire(ctx context.Context, name string, ttl, wait time.Duration) (token string, err error) {
 	granted, _, err := c.acquire(ctx, &acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl}, c.budget(wait))
-	return granted.Token, err
+	if err != nil {
+		return "", err
+	}
+	return granted.Token, nil
 }
 
 // AcquireAs renews the lock if this owner has it, and takes it if it is free. Otherwise the error is [ErrHeld]. Two programs
 // with the same owner both get the lock.
 func (c *Client) AcquireAs(ctx context.Context, name, owner string, ttl time.Duration) (token string, err error) {
 	granted, _, err := c.acquire(ctx, &acquisition{Name: name, TTL: milliseconds(ttl), givenTTL: ttl, Owner: &owner}, c.budget(0))
-	return granted.Token, err
+	if err != nil {
+		return "", err
+	}
+	return granted.Token, nil
 }
 
 // Renew makes the lock last for ttl from now on. It never shortens it. 0 means the TTL that the lock has.

@@ -53,22 +53,25 @@ func (l Locker) AcquireAnyOf(ctx context.Context, pool []string, options Options
 }
 
 // poolAcquisition is acquisition for a pool.
-func (t Terms) poolAcquisition(pool []string, options Options) (acquisition, error) {
+func (t Terms) poolAcquisition(pool []string, options Options) (*acquisition, error) {
 	switch {
 	case len(pool) == 0:
-		return acquisition{}, argumentError("the pool is empty: it needs at least one name")
+		return nil, argumentError("the pool is empty: it needs at least one name")
 	case len(t.Also) > 0:
-		return acquisition{}, notWithPoolError("Also")
+		return nil, notWithPoolError("Also")
 	case t.Schedule != "":
-		return acquisition{}, notWithPoolError("Schedule")
+		return nil, notWithPoolError("Schedule")
 	case options.Owner != "":
-		return acquisition{}, notWithPoolError("Owner")
+		return nil, notWithPoolError("Owner")
 	case options.UnlessDone:
-		return acquisition{}, notWithPoolError("UnlessDone")
+		return nil, notWithPoolError("UnlessDone")
 	}
 	body, err := t.acquisition(pool[0], options)
+	if err != nil {
+		return nil, err
+	}
 	body.AnyOf = slices.Clone(pool) // A clean-up may send it after the call has returned.
-	return body, err
+	return body, nil
 }
 
 func notWithPoolError(what string) error {

@@ -69,7 +69,7 @@ func (l Locker) RunOnce(
 
 // run takes a lock, and runs work under it.
 func (c *Client) run(
-	ctx context.Context, body acquisition, b budget, keep time.Duration, work func(context.Context, *Lock) error,
+	ctx context.Context, body *acquisition, b budget, keep time.Duration, work func(context.Context, *Lock) error,
 ) error {
 	body.purpose = forBlock
 	lock, err := c.lock(ctx, body, b)

@@ -70,25 +70,25 @@ func (l Locker) Acquire(ctx context.Context, name string, options Options) (Gran
 	return l.client.acquireGrant(ctx, body, l.client.budget(options.Wait))
 }
 
-func (c *Client) acquireGrant(ctx context.Context, body acquisition, b budget) (Grant, error) {
-	granted, _, err := c.acquire(ctx, &body, b)
+func (c *Client) acquireGrant(ctx context.Context, body *acquisition, b budget) (Grant, error) {
+	granted, _, err := c.acquire(ctx, body, b)
 	if err != nil {
 		return Grant{}, err
 	}
-	body = body.narrowedTo(granted)
-	return Grant{Name: body.Name, Names: body.names(), Fence: granted.Fence, Token: granted.Token}, nil
+	held := body.narrowedTo(*granted)
+	return Grant{Name: held.Name, Names: held.names(), Fence: granted.Fence, Token: granted.Token}, nil
 }
 
 // acquisition checks the terms, and returns the request for them. The cluster checks the other ranges.
-func (t Terms) acquisition(name string, options Options) (acquisition, error) {
+func (t Terms) acquisition(name string, options Options) (*acquisition, error) {
 	if err := t.check(options); err != nil {
-		return acquisition{}, err
+		return nil, err
 	}
 	due, err := t.due(options)
 	if err != nil {
-		return acquisition{}, err
+		return nil, err
 	}
-	body := acquisition{Name: name, Also: t.Also, Limit: t.Limit, Permits: t.Permits, due: due}
+	body := &acquisition{Name: name, Also: t.Also, Limit: t.Limit, Permits: t.Permits, due: due}
 	body.Labels, body.UnlessDone = options.Labels, options.UnlessDone
 	body.TTL, body.Delay = milliseconds(options.TTL), milliseconds(options.Delay)
 	body.givenTTL = options.TTL

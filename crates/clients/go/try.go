@@ -71,9 +71,14 @@ func (x *try) whenCancelled(do func(cause error)) {
 
 // context is for sending the try alone. It ends when the try is cancelled.
 func (x *try) context() context.Context {
+	ctx, _ := x.contextAndCancel()
+	return ctx
+}
+
+func (x *try) contextAndCancel() (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(x.caller))
 	x.whenCancelled(cancel)
-	return ctx
+	return ctx, cancel
 }
 
 func (x *try) isVerifyingHint() bool { return x.node.isHint && x.isGreeting() }
