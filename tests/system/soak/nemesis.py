@@ -7,9 +7,10 @@ import signal
 import subprocess
 import time
 
-from tests.support.cluster import Cluster, Node
+from tests.support.cluster import Cluster, Node, is_ready
 from tests.support.expect import Unexpected, eventually
 from tests.support.metrics import metrics_of
+from tests.system.soak.network import Network
 
 DOWN_SECONDS, EXIT_SECONDS_MAX = 2, 60
 # That fault shortens the log by force. In the windows between, a log that no node shortens grows beyond its bound.
@@ -17,18 +18,21 @@ WINDOWS_PER_INSTALL = 8
 
 
 class Nemesis:
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, network: Network) -> None:
         self.cluster, self.done = cluster, 0
+        self.network = network
         self.hand_over(cluster.nodes[0])
 
     def strike(self, progress: float) -> str:
         """Does the next fault, repairs it, and returns its name. `progress` is the part of the run that is over.
 
-        The end of a term frees all that the leader kept for it, as a restart does. So leaders are killed only in the
+        The end of a term frees all that the leader kept for it, as a restart does. So leaders are hit only in the
         first half of a run, and node 1 leads the second half in one term.
         """
-        faults = [self.kill_follower, self.restart_follower] + ([self.kill_leader] if progress < 0.5 else [])
-        fault = faults[self.done % len(faults)] if self.done % WINDOWS_PER_INSTALL else self.install_snapshot
+        faults = [self.kill_leader, self.isolate_leader] if progress < 0.5 else []
+        faults += [self.kill_follower, self.isolate_follower, self.restart_follower, self.cut_one_link]
+        installs, since_install = divmod(self.done, WINDOWS_PER_INSTALL)
+        fault = faults[(self.done - installs - 1) % len(faults)] if since_install else self.install_snapshot
         self.done += 1
         self.expect_running()
         fault(self.cluster.nodes[2])
@@ -52,6 +56,25 @@ class Nemesis:
         self.hand_over(node)
         time.sleep(DOWN_SECONDS)
         self.kill_follower(node)
+
+    def isolate_follower(self, node: Node) -> None:
+        self.partition(node, without_links_of=node)
+
+    def isolate_leader(self, node: Node) -> None:
+        self.hand_over(node)
+        self.partition(node, without_links_of=node)
+
+    def cut_one_link(self, node: Node) -> None:
+        """The node loses the leader, but still reaches the other follower."""
+        self.partition(node, without_links_of=self.cluster.nodes[0])
+
+    def partition(self, node: Node, without_links_of: Node) -> None:
+        with self.network.without_links_of(without_links_of):
+            eventually(f"node {node.id} notices the partition", lambda: not is_ready(node), within=60)
+            time.sleep(DOWN_SECONDS)
+            for other in self.cluster.nodes[:2]:
+                other.until_ready()
+        self.cluster.until_ready()
 
     def install_snapshot(self, node: Node) -> None:
         """The leader deletes the log that this node lacks while it is down."""

@@ -19,7 +19,7 @@ GREY, BLUE, ORANGE, GREEN = "#768390", "#2f81f7", "#d1731e", "#2da44e"
 NODES = {
     1: {"label": "node 1, leader", "color": BLUE, "linewidth": 1.6, "zorder": 3},
     2: {"label": "node 2, follower", "color": ORANGE, "linewidth": 1.6, "zorder": 3},
-    3: {"label": "node 3, restarted at each fault", "color": GREEN, "linewidth": 0.7},
+    3: {"label": "node 3, hit by each fault", "color": GREEN, "linewidth": 0.7},
 }
 PANELS = {"memory_mib": "resident memory, MiB", "disk_mib": "data directory, MiB", "descriptors": "file descriptors"}
 # Beyond this, a point is the median of several samples. So the file stays small however long the run is.
@@ -43,8 +43,8 @@ def draw(columns: dict[str, list[float]], faults: list[str]) -> str:
     in_hours = columns["minutes"][-1] > 300
     times = [minutes / 60 if in_hours else minutes for minutes in columns["minutes"]]
     with matplotlib.rc_context(STYLE):
-        figure = Figure(figsize=(8, 7), layout="constrained")
-        *of_nodes, latency, strip = figure.subplots(5, sharex=True, height_ratios=[4, 4, 4, 4, 3])
+        figure = Figure(figsize=(8, 7.5), layout="constrained")
+        *of_nodes, latency, strip = figure.subplots(5, sharex=True, height_ratios=[4, 4, 4, 4, 5])
         for axes, (column, title) in zip(of_nodes, PANELS.items(), strict=True):
             for node, style in NODES.items():
                 axes.plot(thin(times), thin(columns[f"{column}_{node}"]), **style)

@@ -26,6 +26,7 @@ from tests.system.soak.checker import Checker
 from tests.system.soak.growth import SAMPLES_MIN, trend
 from tests.system.soak.limits import tolerances
 from tests.system.soak.nemesis import Nemesis
+from tests.system.soak.network import Network
 from tests.system.soak.progress import Progress
 from tests.system.soak.samples import MATPLOTLIB, Samples, measure
 from tests.system.soak.workload import Workload
@@ -45,9 +46,9 @@ RESULTS = TARGET / "soak"
 
 
 class Soak:
-    def __init__(self, cluster: Cluster, checker: Checker, samples: Samples) -> None:
+    def __init__(self, cluster: Cluster, network: Network, checker: Checker, samples: Samples) -> None:
         self.cluster, self.checker, self.samples = cluster, checker, samples
-        self.nemesis, self.workload = Nemesis(cluster), Workload(cluster)
+        self.nemesis, self.workload = Nemesis(cluster, network), Workload(cluster)
         self.work = Progress()
 
     def run(self, minutes: float) -> None:
@@ -92,10 +93,12 @@ def expect_no_growth(samples: Samples) -> None:
         raise Unexpected(f"keeps growing: {', '.join(growing)}")
 
 
-def soak_in(folder: Path, program: Path, checker: Checker, minutes: int, samples: Samples) -> None:
-    cluster = Cluster(3, program, folder, speaks_tls=True, speaks_redis=True, options=NODE_OPTIONS)
+def soak_in(folder: Path, program: Path, network: Network, checker: Checker, minutes: int, samples: Samples) -> None:
+    cluster = Cluster(
+        3, program, folder, speaks_tls=True, speaks_redis=True, options=NODE_OPTIONS, prepare=network.attach
+    )
     try:
-        soak = Soak(cluster, checker, samples)
+        soak = Soak(cluster, network, checker, samples)
         with closing(soak.workload):
             soak.run(minutes)
         print("done:", soak.work)
@@ -133,7 +136,8 @@ def test_under_faults_no_rule_breaks_no_work_stalls_and_nothing_keeps_growing(tm
     shutil.rmtree(evidence, ignore_errors=True)
     samples = Samples(RESULTS / "samples.csv")
     try:
-        soak_in(tmp_path / "nodes", program, checker, minutes, samples)
+        with closing(Network()) as network:
+            soak_in(tmp_path / "nodes", program, network, checker, minutes, samples)
     except Exception as error:
         shutil.copytree(checker.folder, evidence)
         for log in tmp_path.glob("nodes/*.log"):
