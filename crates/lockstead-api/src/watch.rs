@@ -155,7 +155,7 @@ pub struct PastHold {
     pub ended_at: String,
     /// The time between the two, in milliseconds.
     pub held_ms: u64,
-    /// How long the holder had waited for the lock, in milliseconds. It is 0 below cluster level 4.
+    /// How long the holder had waited for the lock, in milliseconds.
     #[serde(default)]
     pub waited_ms: u64,
     /// `released`, `expired`, `broken`, `given_back` if the grant reached nobody, or `done` if the work was finished and

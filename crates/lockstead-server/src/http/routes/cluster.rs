@@ -74,8 +74,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
             "level",
             "The highest level that you can read. Without it the backup is of level 1, or higher if it needs that: 2 for \
              jobs, 3 for a job's pause or `overdue_after_ms`, and 4 for a paused lock, a sequence number, or a job that \
-             was resumed or got a new schedule. It restores a cluster at that level. Below level 3 it does not say \
-             which API key made a job.",
+             was resumed or got a new schedule. It restores a cluster at that level.",
             &json!({"type": "integer", "minimum": 1, "maximum": u8::MAX}),
         )
         .responds_as(OCTETS, &json!({}))
