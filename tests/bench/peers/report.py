@@ -36,7 +36,7 @@ REPLICATED = [
     for form, clients in GO_CLIENTS.items()
 ]
 REDIS = [Row(f"Redis, 1 node, {clients}", "redis", form, "#c9825b") for form, clients in GO_CLIENTS.items()]
-FLOOR = Row("The limit: only send and sync", "floor", "separate", chart.GREY)
+FLOOR = Row("This machine's limit", "floor", "separate", chart.GREY)
 LOCKSTEAD = [
     Row(f"{name}, {client}", system, form, colour)
     for name, system, colour in [("Baseline", "baseline", "#8f7ad6"), ("Lockstead", "lockstead", "#2f81f7")]
