@@ -9,7 +9,7 @@ use crate::commands::{
 use crate::serve;
 
 const AFTER_HELP: &str = "\
-The connection options, such as --endpoints, may also stand before the command.
+The connection options, such as --endpoints, may also come before the command.
 
 Exit codes:
   0      done
@@ -18,10 +18,10 @@ Exit codes:
   69     no node answers, there is no quorum, or the outcome is unknown
   70     internal error
   75     somebody else has the lock, too few permits are left, the lock is
-         paused, or a higher --sequence has run
+         paused, or it was already granted with a higher --sequence
   76     the lock was lost, or is not held with this token or fencing token
-  77     refused: restored cluster, cluster full, key not allowed, or upgrade
-         not finished
+  77     refused: the cluster grants no locks yet after a restore, the cluster
+         is full, the API key is not allowed, or an upgrade is not finished
   128+n  signal n ended the command
 For the exit codes of a node, see `lockstead serve --help`.";
 
@@ -63,10 +63,10 @@ pub(crate) enum Command {
     /// Acquire a lock and print its token.
     #[command(after_help = acquire::AFTER_HELP)]
     Acquire(acquire::AcquireArgs),
-    /// Release a lock, and all that were taken together with it.
+    /// Release a lock, and all locks that were taken with it.
     #[command(after_help = release::AFTER_HELP)]
     Release(release::ReleaseArgs),
-    /// Renew a lock, and all that were taken together with it.
+    /// Renew a lock, and all locks that were taken with it.
     #[command(after_help = renew::AFTER_HELP)]
     Renew(renew::RenewArgs),
     /// Show who holds a lock and who waits for it.
@@ -84,7 +84,7 @@ pub(crate) enum Command {
     /// Print each change of a lock as it happens.
     #[command(after_help = watch::AFTER_HELP)]
     Watch(watch::WatchArgs),
-    /// Show who held a lock before, for how long, and how each hold ended.
+    /// Show who held a lock, for how long, and how each grant ended.
     #[command(after_help = history::AFTER_HELP)]
     History(history::HistoryArgs),
     /// Check whether a lock is still held with a fencing token.
@@ -98,7 +98,7 @@ pub(crate) enum Command {
     Pause(pause::PauseArgs),
     /// End the pause of a lock.
     Resume(pause::ResumeArgs),
-    /// List and reset the numbers that --sequence leaves on locks.
+    /// List and reset the locks' stored --sequence numbers.
     #[command(subcommand, after_help = sequence::AFTER_HELP)]
     Sequence(sequence::SequenceCommand),
     /// List, show, pause, reset and forget scheduled jobs. `exec --schedule` runs them.
@@ -124,14 +124,15 @@ pub(crate) enum Command {
     Key(key::KeyCommand),
     /// Show your API key, what it allows, and the cluster's name if it has one.
     Whoami(whoami::WhoamiArgs),
-    /// Save or inspect a backup. It contains no locks, but the highest fencing token, the members, hashes of the keys,
-    /// the records of scheduled jobs, pauses and sequence numbers.
+    /// Save or inspect a backup. A backup contains no held locks. It contains the highest fencing token, the members,
+    /// hashes of the API keys, pauses, sequence numbers and the records of scheduled jobs.
     #[command(subcommand, after_help = backup::AFTER_HELP)]
     Backup(backup::BackupCommand),
-    /// Turn the last surviving node into a new cluster. Nobody holds a lock in it.
+    /// Turn the last surviving node into a new cluster. The new cluster starts with no locks held.
     ///
-    /// Use this only if the quorum is lost for good. Data that only the lost nodes had is gone. Make sure that they
-    /// never start again. Stop the survivor first. Start it afterwards with the options it had, and let new nodes join.
+    /// Use this only if the quorum is lost for good. Data that only the lost nodes had is gone. Make sure that the lost
+    /// nodes never start again. Stop the surviving node before you run this command. Afterwards, start it with the same
+    /// options as before, and let new nodes join.
     #[command(after_help = recover::AFTER_HELP)]
     Recover(recover::RecoverArgs),
     /// Measure how many locks a cluster can grant, and how long each takes.

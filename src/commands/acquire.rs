@@ -33,24 +33,24 @@ pub(crate) struct AcquireArgs {
     /// How long to wait if the lock is held. Give a duration such as 10s, or `forever`.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait, default_value = "0")]
     wait: Wait,
-    /// Keep a lost lock taken for this much longer. This applies if it expires or is broken, and can be up to 1m. A
-    /// release frees it at once.
+    /// Keep a lost lock taken for this much longer. The delay applies if the lock expires or is broken, and can be up
+    /// to 1m. A release frees the lock at once.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
     delay: Duration,
-    /// A name with which to get the same hold back. If this owner already holds the lock on the same terms, the hold is
-    /// renewed, its labels are replaced, and you get the same token. Don't use it as a label: two jobs with the same
-    /// owner both get the lock.
+    /// A name that lets a holder reacquire its lock. If this owner already holds the lock, acquire renews the lock,
+    /// replaces its labels and prints the same token. Both requests must ask for the same locks, permits and limit.
+    /// Don't use the owner as a label: two jobs with the same owner both get the lock.
     #[arg(long, conflicts_with_all = ["any_of", "sequence"])]
     owner: Option<String>,
     /// Add a label for others to see, as in why=report. The host, user, process and program are added automatically.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
     labels: Vec<(String, String)>,
-    /// A secret id that makes a retry safe. An acquire with the same id gets the same hold and token. It has 16 to 128
-    /// bytes.
+    /// A secret id that makes a retry safe. If the first attempt got the lock, a retry with the same id returns that
+    /// grant and its token. The id must be 16 to 128 bytes long.
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
-    /// What to print. With `fence` you don't get the token, so you can't release the lock: it stays taken until its TTL runs
-    /// out. With --any-of, only `json` includes the name of the lock that you got.
+    /// What to print. With `fence` you get the fencing token but not the lock token, so you can't release the lock: it
+    /// stays taken until its TTL runs out. With --any-of, only `json` includes the name of the lock that you got.
     #[arg(long, value_enum, default_value_t = Print::Token)]
     print: Print,
     /// The first release's spelling of `--print json`.
@@ -69,7 +69,7 @@ enum Print {
     Token,
     /// The number to send with every write.
     Fence,
-    /// The node's JSON response, unchanged, also if it is an error.
+    /// The node's JSON response, unchanged, even if it is an error.
     Json,
 }
 

@@ -26,7 +26,8 @@ To restore it, see the options of `lockstead serve`.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
-    /// Save what the cluster has committed to a file. Without a quorum, save the newest state, and warn of its age.
+    /// Save the cluster's committed state in a file. Without a quorum, the command saves the newest state that it
+    /// finds, and warns how stale that state may be.
     Save(BackupSaveArgs),
     /// Show what is in a backup.
     Inspect(BackupInspectArgs),

@@ -43,7 +43,7 @@ pub(crate) struct BenchArgs {
     /// How long to measure, in seconds.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     seconds: u64,
-    /// Let all callers share one client. It sends calls that are made at the same time in one request.
+    /// Let all callers share one client. That client batches concurrent calls into one request.
     #[arg(long)]
     combined: bool,
     /// Print JSON.

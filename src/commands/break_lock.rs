@@ -15,10 +15,10 @@ use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
 The holder can't renew the lock any more. Nobody else gets it until the holder's TTL has run out, because the holder \
-may still be working. Everyone who looks at the lock sees the reason, and so does the log.
+may still be working. Everyone who looks at the lock sees the reason, which is also logged.
 
-This ends the one hold that has the fencing token, on all its locks. Other holders of a shared lock or a semaphore \
-keep theirs.
+If the holder took several locks in one request, all of them are broken. Other holders of a shared lock or a semaphore \
+are not affected.
 
 Exit codes: 0 broken; 76 nobody holds the lock with this fencing token; 69 no node answers.
 
@@ -40,8 +40,8 @@ pub(crate) struct BreakArgs {
     /// The reason, in up to 256 bytes.
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// Free the lock at once. Use this only if you are sure that the holder has stopped, or two programs will have the
-    /// lock.
+    /// Free the lock at once. Use this only if you are sure that the holder has stopped. If it is still running, two
+    /// programs will have the lock.
     #[arg(long)]
     holder_is_dead: bool,
     #[command(flatten)]

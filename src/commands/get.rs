@@ -29,7 +29,7 @@ pub(crate) struct GetArgs {
     file: FileArgs,
     #[command(flatten)]
     backend: BackendArgs,
-    /// Print the node's JSON response. It is printed unchanged, also if it is an error.
+    /// Print the node's JSON response. It is printed unchanged, even if it is an error.
     #[arg(long, help_heading = "Cluster")]
     json: bool,
 }

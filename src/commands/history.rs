@@ -43,15 +43,15 @@ const COLUMNS: [Column; 8] = [
 #[derive(Args, Clone, Debug)]
 #[command(group = ArgGroup::new("locks").args(["name", "prefix", "since"]).required(true).multiple(true))]
 pub(crate) struct HistoryArgs {
-    /// The lock. With --since alone, all locks are shown.
+    /// The lock. To see all locks, leave the name out and give --since.
     name: Option<String>,
     /// Show all locks whose names begin with this.
     #[arg(long, conflicts_with = "name")]
     prefix: Option<String>,
-    /// Show only holds that ended since then. Give a duration such as 12h, or a time such as 2026-11-29T03:00:00Z.
+    /// Show only grants that ended since then. Give a duration such as 12h, or a time such as 2026-11-29T03:00:00Z.
     #[arg(long, value_name = "WHEN", value_parser = parse_since)]
     since: Option<SystemTime>,
-    /// The most holds to show [default: 20, or 10000 with --since].
+    /// The most grants to show [default: 20, or 10000 with --since].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     limit: Option<u32>,
     #[command(flatten)]

@@ -12,11 +12,11 @@ pub(crate) enum HoldOffCommand {
     /// Grant locks from now on. Do this only if you are sure that all programs that held a lock before the restore are
     /// dead.
     ///
-    /// If one is still running, two programs will hold the same lock. Repeating the command is harmless.
+    /// If an old holder is still running, two programs will hold the same lock. Repeating the command is harmless.
     #[command(after_help = "\
 Exit codes:
   0   done, or nothing needed to change
-  2   wrong options, or this is another cluster
+  2   wrong options, or --confirm is not this cluster's id
   69  no node answers, there is no quorum, or the outcome is unknown: repeat it
 
 Example:

@@ -17,8 +17,9 @@ use crate::output::{Exit, Failure, Reader, in_seconds, quoted, say};
 use crate::runtime::{ask, block_on, print, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
-Whoever holds the lock goes on, and can renew it. Nobody new gets it: waiters keep their places, and pools pass it over. \
-The pause lasts through restarts, and is in backups. To stop a scheduled job without making it overdue, use `lockstead job pause`.
+The current holder keeps the lock, and can renew it. Nobody new gets the lock: waiters stay in the queue, and requests \
+with --any-of skip it. The pause survives restarts, and is included in backups. To stop a scheduled job without making \
+it overdue, use `lockstead job pause`.
 
 Examples:
   lockstead pause deploy/shop --reason 'sale' --for 48h

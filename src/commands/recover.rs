@@ -29,9 +29,9 @@ pub(crate) struct RecoverArgs {
     /// Grant no locks for this long [default: --ttl-max-ms or the longest TTL ever granted, whichever is longer].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     hold_off: Option<Duration>,
-    /// Begin the fencing tokens above N. Needed only if this machine's clock is slow
-    /// and can't be set, because fencing tokens normally begin at tomorrow's time in microseconds since 1970. Give
-    /// that number, or the highest fencing token ever given out if that is larger.
+    /// Begin the fencing tokens above N. Normally they begin at this machine's Unix time plus 24 hours, in
+    /// microseconds. So you need this option only if the clock is behind and you can't correct it. Give the true Unix
+    /// time plus 24 hours, in microseconds, or the highest fencing token ever issued if that is larger.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(..lineage::FENCE_FLOOR_MAX))]
     fence_floor: Option<u64>,
     /// The --ttl-max-ms of the lost cluster.

@@ -27,7 +27,7 @@ pub(crate) struct RenewArgs {
     /// The lock's owner, instead of the token.
     #[arg(long, conflicts_with = "token")]
     owner: Option<String>,
-    /// The new TTL, counted from now. Renewing never shortens the lock [default: its current TTL].
+    /// The new TTL, counted from now. A renewal never makes the lock expire sooner [default: its current TTL].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true)]
     ttl: Option<Duration>,
     #[command(flatten)]

@@ -23,7 +23,7 @@ pub(crate) const AFTER_HELP: &str = "Examples:
 const RESET_EXIT_CODES: &str = "\
 Exit codes:
   0   done
-  1   there is no such number
+  1   no sequence number was found to reset
   69  no node answers, there is no quorum, or the outcome is unknown
   75  the lock was granted again meanwhile, and keeps its number";
 
@@ -31,7 +31,7 @@ Exit codes:
 pub(crate) enum SequenceCommand {
     /// List the locks that have a sequence number, with who got it and when.
     List(ListArgs),
-    /// Forget a lock's sequence number, so that any number is granted again.
+    /// Forget a lock's sequence number, so that any number is accepted.
     #[command(after_help = RESET_EXIT_CODES)]
     Reset(ResetArgs),
 }

@@ -24,10 +24,12 @@ const NODES_MAX: usize = 7;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct SetupArgs {
-    /// The directory to write, new or empty. Keep it away from the nodes: whoever has it can do everything.
+    /// The directory to write, new or empty. Keep it away from the nodes: whoever has it has full control of the
+    /// cluster.
     dir: PathBuf,
-    /// One host's names and IP addresses. Nodes and clients reach it by the first. Separate them by commas, and repeat
-    /// the option for each host. A node listens on IPv6 only if it has such an address here.
+    /// One host's names and IP addresses. Separate them by commas, and repeat the option for each host. Nodes and
+    /// clients connect to the first name or address in the list. A node listens on IPv6 only if its list includes an
+    /// IPv6 address.
     #[arg(long = "node", value_name = "NAME,…", required = true, value_parser = parse_names)]
     nodes: Vec<Names>,
 }

@@ -16,8 +16,9 @@ use crate::output::{
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
-The times of all waiters or holders are added up, and standbys don't count. A prefix ends with / or :, and adds up its \
-locks. A new leader begins to count again. A pipe gets one table with times in milliseconds, and the rest on stderr.
+A lock's times are the sums over all its waiters or holders. Waiters with the label standby=true don't count. The row \
+of a prefix, such as orders/ or orders:, adds up the locks whose names begin with it. After a leader change, the \
+figures start from zero. If stdout is a pipe, it gets one table with times in milliseconds, and notes go to stderr.
 
 Examples:
   lockstead top
@@ -27,13 +28,14 @@ Examples:
 pub(crate) struct TopArgs {
     #[command(flatten)]
     prefix: PrefixArgs,
-    /// How far to look back, up to 1h. Up to a minute more is counted.
+    /// How far to look back, up to 1h. The figures may reach up to a minute further back.
     #[arg(long, value_name = "DURATION", value_parser = parse_since, default_value = "15m")]
     since: Duration,
-    /// The figure to sort by. --json has the highest by each of them.
+    /// The figure to sort by. With --json, this option is ignored, and the output has the top locks for each of the
+    /// four figures.
     #[arg(long, value_name = "FIGURE", value_enum, default_value_t = Figure::Waited)]
     sort: Figure,
-    /// The most locks to show, and the most prefixes.
+    /// Show at most N locks and N prefixes.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u8).range(1..=100))]
     limit: u8,
     #[command(flatten)]

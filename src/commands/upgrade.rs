@@ -14,9 +14,9 @@ pub(crate) const AFTER_HELP: &str = "Example: restart each node with the new ver
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum UpgradeCommand {
-    /// Show the cluster's level and each member's version.
+    /// Show the cluster's data format level and each member's version.
     Status(ApiArgs),
-    /// Switch the new formats on. Afterwards no node can go back to an older version.
+    /// Switch to the new version's data formats. Afterwards no node can go back to an older version.
     #[command(after_help = "\
 Exit codes:
   0   done, or the cluster was at the newest level already

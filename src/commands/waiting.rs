@@ -11,8 +11,9 @@ use crate::output::{Cell, Column, Exit, Failure, Reader, Screen, Tone, counted, 
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
-Deadlocks come first, then the longest waits, and last the locks that have only standbys. If a holder waits too, \
-the chain is followed to its end. On a pipe, stdout has only the table, and the rest goes to stderr.";
+Deadlocks come first, then the longest waits, and last the locks whose waiters are all standbys. A standby only waits \
+to take over, as in a leader election. If a holder is itself waiting for a lock, the output shows who blocks that \
+holder, and so on. If stdout is a pipe, it gets only the table, and the explanations go to stderr.";
 
 /// The most cycles that are spelled out, and the most chains.
 const ACCOUNTS_MAX: usize = 10;

@@ -17,8 +17,8 @@ use crate::output::{Exit, Failure, Reader, Screen, Tone, escaped, quoted, stdout
 use crate::runtime::{block_on, print, print_failure, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
-It prints the current state first, and again whenever changes were missed. If its node fails, it moves to another one. \
---timeout applies only until the first node has answered.
+The command prints the current state first, and again whenever it has missed changes. If the node that it is connected \
+to fails, it connects to another node. --timeout applies only until the first node has answered.
 
 Examples:
   lockstead watch leader
@@ -30,7 +30,8 @@ pub(crate) struct WatchArgs {
     /// The lock.
     #[arg(group = "locks")]
     name: Option<String>,
-    /// Watch all locks whose names begin with this. They can have at most 10,000 holders. '' means all locks.
+    /// Watch all locks whose names begin with this. The watched locks can have at most 10,000 holders in total. An
+    /// empty prefix ('') means all locks.
     #[arg(long, group = "locks")]
     prefix: Option<String>,
     /// Show renewals too.

@@ -17,8 +17,8 @@ use crate::output::Failure;
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Cluster")]
 pub(crate) struct BackendArgs {
-    /// The cluster's nodes, separated by commas. For programs on this machine only, it can also be a directory for file
-    /// locks, as in `file:///var/lock/app`.
+    /// The cluster's nodes, separated by commas. To use file locks instead of a cluster, give a directory, as in
+    /// `file:///var/lock/app`. File locks work only among the programs of one machine.
     #[arg(
         long,
         env = "LOCKSTEAD_ENDPOINTS",
@@ -29,8 +29,8 @@ pub(crate) struct BackendArgs {
     endpoints: Vec<Address>,
     #[command(flatten)]
     access: Access,
-    /// How long to keep trying. The wait for a lock doesn't count. A request that has already been sent may add up to
-    /// 6s.
+    /// How long to keep trying. This limits the attempts to reach the cluster, not the wait for a held lock. If a
+    /// request is in flight at the timeout, the command may take up to 6s longer.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     pub(crate) timeout: Duration,
 }

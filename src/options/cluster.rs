@@ -24,7 +24,7 @@ pub(crate) struct Nodes {
 #[derive(Args)]
 #[command(next_help_heading = "Cluster")]
 struct NodesArgs {
-    /// The cluster's nodes, separated by commas. Any of them finds the leader.
+    /// The cluster's nodes, separated by commas. The list need not include the leader.
     #[arg(
         long,
         env = "LOCKSTEAD_ENDPOINTS",
@@ -35,8 +35,8 @@ struct NodesArgs {
     endpoints: Vec<EndpointList>,
     #[command(flatten)]
     access: Access,
-    /// How long to keep trying. The wait for a lock doesn't count. A request that has already been sent may add up to
-    /// 6s.
+    /// How long to keep trying. This limits the attempts to reach the cluster, not the wait for a held lock. If a
+    /// request is in flight at the timeout, the command may take up to 6s longer.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     timeout: Duration,
 }
@@ -72,8 +72,8 @@ pub(crate) struct Access {
     /// The certificate of the cluster's CA, for https:// [default: the system's trusted CAs].
     #[arg(long, env = "LOCKSTEAD_CA", value_name = "FILE")]
     ca: Option<OsString>,
-    /// The file with this program's API key. It is read again if the key is refused [default: the key in the variable
-    /// `LOCKSTEAD_KEY`].
+    /// The file with this program's API key. The file is read again if the cluster refuses the key [default: the key in
+    /// the variable `LOCKSTEAD_KEY`].
     #[arg(long, env = "LOCKSTEAD_KEY_FILE", value_name = "FILE")]
     key_file: Option<OsString>,
     /// The admin certificate, instead of an API key.
@@ -101,7 +101,7 @@ impl Access {
 pub(crate) struct ApiArgs {
     #[command(flatten)]
     pub(crate) nodes: Nodes,
-    /// Print the node's JSON response. It is printed unchanged, also if it is an error.
+    /// Print the node's JSON response. It is printed unchanged, even if it is an error.
     #[arg(long)]
     pub(crate) json: bool,
 }

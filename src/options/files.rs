@@ -27,8 +27,8 @@ pub(crate) struct FileArgs {
 
 #[derive(Args)]
 struct Flag {
-    /// Take NAME as the path of a file. The lock is a flock on exactly that file, as flock(1) takes it, and the file's
-    /// contents are left alone. No cluster is asked, whatever `LOCKSTEAD_ENDPOINTS` says.
+    /// Take NAME as the path of a file. The lock is the same one that flock(1) takes on that file. The file's contents
+    /// don't change. No cluster is contacted, even if `LOCKSTEAD_ENDPOINTS` is set.
     #[arg(long)]
     file: bool,
 }

@@ -31,12 +31,13 @@ pub(crate) struct TermsArgs {
     /// up to 64 locks in all.
     #[arg(long, value_name = "NAME")]
     also: Vec<String>,
-    /// Take any one of these locks, in place of NAME. You get the first that has room, or else the one that has room
-    /// first. Give up to 64 names, separated by commas.
+    /// Take any one of these locks, in place of NAME. You get the first available lock in the list. If you have to
+    /// wait, you get whichever lock becomes available first. Give up to 64 names, separated by commas.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', conflicts_with = "also")]
     any_of: Vec<String>,
-    /// Refuse if the lock was granted with a higher N. Give the number of the build or pipeline, so that an older one is never
-    /// deployed over a newer one. The same number may run again. With --also, it counts for each lock.
+    /// Refuse if the lock was granted with a higher N. Give the number of the build or pipeline, so that an older build
+    /// is never deployed over a newer one. The same number is accepted again. With --also, the number applies to each
+    /// lock.
     #[arg(long, value_name = "N", value_parser = parse_sequence, allow_negative_numbers = true)]
     #[arg(conflicts_with_all = ["shared", "limit", "permits", "any_of"])]
     pub(crate) sequence: Option<u64>,

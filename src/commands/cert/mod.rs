@@ -37,8 +37,8 @@ const FILES: [&str; 8] =
 pub(crate) enum CertCommand {
     /// Create a CA, and certificates for the nodes and the administrator.
     New(CertArgs),
-    /// Create certificates for more nodes, or with more names. In a directory of `setup`, new nodes also get their
-    /// configuration.
+    /// Create certificates for new nodes, or for a node with new names. If `lockstead setup` wrote the directory, each
+    /// new node also gets a configuration file.
     Add(CertArgs),
     /// Reissue all certificates with new keys. The CA keeps its own key.
     Renew(DirArgs),
@@ -48,10 +48,10 @@ pub(crate) enum CertCommand {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CertArgs {
-    /// The directory with the CA. Keep `ca.key` away from the nodes: whoever has it can do everything.
+    /// The directory with the CA. Keep `ca.key` away from the nodes: whoever has it has full control of the cluster.
     dir: PathBuf,
-    /// One node's host names and IP addresses. Clients reach it by these. Separate them by commas, and repeat the
-    /// option for each node.
+    /// One node's host names and IP addresses. Clients use them to reach the node. Separate them by commas, and repeat
+    /// the option for each node.
     #[arg(long = "node", value_name = "NAME,…", required = true, value_parser = parse_names)]
     nodes: Vec<Names>,
 }

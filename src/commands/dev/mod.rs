@@ -63,7 +63,8 @@ pub(crate) struct DevArgs {
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// The first node's port for clients. The other nodes use the next ports. To talk to each other, each node uses its
-    /// client port + 100. With 0, the system chooses free ports, and the cluster can't be started a second time.
+    /// client port + 100. With 0, the system chooses free ports, and you can't start the cluster again from the same
+    /// --data-dir.
     #[arg(long, default_value_t = 7401, value_parser = clap::value_parser!(u16).range(..=65_400))]
     port: u16,
     /// The IP address on which to serve clients. In a container, use 0.0.0.0. Without --secure, anyone who can reach it
@@ -74,7 +75,7 @@ pub(crate) struct DevArgs {
     /// port 0, the system chooses free ports.
     #[arg(long, value_name = "IP:PORT", value_parser = parse_redis_address)]
     redis_listen: Option<SocketAddr>,
-    /// The TTL for Redis keys that have none. An example is 10m [default: such keys are refused].
+    /// The TTL for Redis keys that have none. An example is 10m [default: keys without a TTL are refused].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "redis_listen")]
     redis_default_ttl: Option<Duration>,
     /// Don't restart a killed node. By default it is restarted after 3 s.
@@ -87,12 +88,12 @@ pub(crate) struct DevArgs {
     #[arg(long)]
     secure: bool,
     /// Print the addresses as one line of JSON. It is printed once the cluster grants locks, and all other output goes
-    /// to stderr. Its fields are `endpoints`, `redis` with --redis-listen, and with --secure `certs`, the directory
-    /// of ca.pem and admin.pem. Commas separate the addresses.
+    /// to stderr. The field `endpoints` has the nodes' addresses, separated by commas. With --redis-listen, `redis` has
+    /// the Redis addresses in the same form. With --secure, `certs` is the directory of ca.pem and admin.pem.
     #[arg(long)]
     json: bool,
-    /// Stop when the parent process ends. This also works if the parent is killed. If it ends before dev has started,
-    /// dev notices that only with --json on a pipe.
+    /// Stop when the parent process ends. This also works if the parent is killed. If the parent ends before `dev` has
+    /// started, `dev` notices only if you gave --json and stdout is a pipe.
     #[arg(long)]
     exit_with_parent: bool,
 }

@@ -25,24 +25,27 @@ The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Se
 that receives the writes should refuse any number lower than the highest it has seen. When the command ends, the \
 processes that it started may finish under the lock: see --drain.
 
-With --schedule it also gets LOCKSTEAD_PERIOD, the start of its period in UTC. Exit code 0 marks that period as done, \
-unless the command was interrupted or its processes had to be stopped.
+With --schedule the command also gets LOCKSTEAD_PERIOD, the run's scheduled time in UTC. The run succeeds if the \
+command exits with 0, unless it was interrupted or exec had to stop its processes.
 
---wait limits the wait for the lock, and --max-time limits the command. --timeout limits neither.
+--wait limits the wait for the lock, and --max-time limits the command. --timeout limits only the attempts to reach \
+the cluster.
 
-SIGTERM goes to each process of the job, once. SIGINT and SIGQUIT go to the command's process group, and SIGHUP, \
-SIGUSR1 and SIGUSR2 to the command alone.
+exec forwards signals. SIGTERM goes once to the command and to each process that it started. SIGINT and SIGQUIT go to \
+the command's process group, and SIGHUP, SIGUSR1 and SIGUSR2 to the command alone.
 
 Exit codes, in addition to the command's own:
-  2    wrong options, or an earlier run has used up a pipe
+  2    wrong options, or an earlier run has consumed the command's piped input
   69   the cluster is unreachable, has no quorum, or is too slow for --ttl
-  75   somebody else has the lock, too few permits are left, the period
-       is done, the lock or the job is paused, a higher --sequence has run,
-       or it is too late for --start-within
-  76   the lock was lost and the command was stopped, or its success is not
-       confirmed
-  77   refused: restored cluster, cluster full, key not allowed, upgrade not
-       finished, or wrong clock or time zone for --schedule
+  75   somebody else has the lock, too few permits are left, the job has
+       already succeeded for this scheduled time, the lock or the job is
+       paused, the lock was already granted with a higher --sequence, or it
+       is too late for --start-within
+  76   the lock was lost and the command was stopped, or the cluster has not
+       confirmed that it recorded the job's success
+  77   refused: the cluster grants no locks yet after a restore, the cluster
+       is full, the API key is not allowed, an upgrade is not finished, or
+       the clock or time zone is wrong for --schedule
   124  the command was stopped at --max-time
   126  the command can't be run
   127  there is no such command
@@ -90,8 +93,8 @@ pub(crate) struct ExecArgs {
     /// the command is stopped before this time is over. Zero or less means 30s.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true, default_value = "30s")]
     pub(super) ttl: Duration,
-    /// If the lock is lost or --max-time is over, the command gets SIGTERM, and SIGKILL after this time. At most a sixth of --ttl
-    /// [default: a sixth of --ttl, up to 5s].
+    /// The time between SIGTERM and SIGKILL. It applies when exec stops the command because the lock is lost or
+    /// --max-time is over. It can be at most a sixth of --ttl [default: a sixth of --ttl, up to 5s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(help_heading = END)]
     pub(super) grace: Option<Duration>,
@@ -101,30 +104,31 @@ pub(crate) struct ExecArgs {
     #[arg(help_heading = END)]
     pub(super) max_time: Option<Duration>,
     /// If the command fails, release the lock, take it again and run the command again, up to this many times. The pause
-    /// before the first retry is 1s, and doubles up to 5m. With --schedule, each retry is for the same period. A file on
-    /// stdin is rewound for each run. A command that has read from a pipe is not retried.
+    /// before the first retry is 1s, and doubles up to 5m. With --schedule, a retry counts for the same scheduled time
+    /// as the failed run. A file on stdin is rewound for each run. A command that has read from a pipe is not retried.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u16).range(..=1_000))]
     #[arg(help_heading = FURTHER_RUNS)]
     pub(super) retries: u16,
-    /// When the command has ended, wait this long for the processes that it started, or `forever`. The lock stays held.
-    /// What is left then is stopped; under a file lock it goes on and keeps the lock [default: 30s; 0 for a finished
-    /// command under a file lock].
+    /// How long to wait for processes that outlive the command. Give a duration or `forever`. The lock stays held
+    /// during the wait. Afterwards exec stops the remaining processes. With a file lock, they keep running instead, and
+    /// the lock stays held until they end [default: 30s; with a file lock, 0 if the command ended by itself].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_wait)]
     #[arg(help_heading = END)]
     pub(super) drain: Option<Wait>,
-    /// Let a daemon of this name live on, such as adb's server, if the command starts one. It is neither awaited nor
-    /// stopped, and doesn't keep the lock. Repeat the option for further names.
+    /// If the command starts a daemon with this process name, such as adb, leave the daemon running. The lock is
+    /// released without waiting for the daemon. Repeat the option for further names.
     #[arg(long, value_name = "NAME", value_parser = daemons::parse_name)]
     #[arg(help_heading = END)]
     pub(super) leave: Vec<String>,
-    /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. When the command ends, the lock is
-    /// free at once.
+    /// If the lock expires or is broken, keep it taken for this much longer, up to 1m. There is no delay when exec
+    /// releases the lock after the command has ended.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_delay, default_value = "0")]
     #[arg(help_heading = END)]
     pub(super) delay: Duration,
-    /// Succeed at most once per period of this schedule. It is a cron expression such as '0 3 * * *', and the command
-    /// runs on whichever machine comes first. If it fails, another machine can run it. A sixth field in front is the
-    /// second. Start exec from cron with the same expression, or add --repeat.
+    /// Succeed at most once per period of this schedule. A period lasts from one scheduled time to the next. Give a
+    /// cron expression such as '0 3 * * *'. An optional sixth field in front gives the seconds. The command runs on the
+    /// machine that gets the lock first. If the command fails, another machine can run it. Start exec from cron with
+    /// the same expression, or add --repeat.
     #[arg(long, value_name = "CRON", conflicts_with_all = ["keep", "shared", "limit", "permits", "also", "any_of", "sequence"])]
     #[arg(help_heading = SCHEDULES)]
     pub(super) schedule: Option<String>,
@@ -132,44 +136,48 @@ pub(crate) struct ExecArgs {
     #[arg(long, value_name = "ZONE", requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
     #[arg(help_heading = SCHEDULES)]
     pub(super) zone: Option<String>,
-    /// With --schedule and --repeat, start with the present period instead of the next one. Without --repeat, don't warn
-    /// that exec was started late in a period that is done.
+    /// With --schedule and --repeat, try the most recent scheduled run at once, instead of waiting for the next one.
+    /// Without --repeat, this option only turns off a warning: that exec was started long after the scheduled time,
+    /// when the job had already succeeded.
     #[arg(long, requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
     #[arg(help_heading = SCHEDULES)]
     pub(super) catch_up: bool,
-    /// With --schedule, don't start the command, or a retry, if its period began longer ago than this.
+    /// With --schedule, don't start the command, or a retry, more than this long after the scheduled time.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_limit, requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
     #[arg(help_heading = SCHEDULES)]
     pub(super) start_within: Option<Duration>,
-    /// With --schedule: this job is overdue if a period began this long ago and has not succeeded. The job keeps this
-    /// setting until it is given another.
+    /// With --schedule: report the job as overdue if it has not succeeded this long after a scheduled time. The cluster
+    /// remembers this setting until you give a new value.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after, requires = "schedule", conflicts_with_all = ["any_of", "sequence"])]
     #[arg(help_heading = SCHEDULES)]
     pub(super) overdue_after: Option<Duration>,
-    /// Run the command no more often than this: if it succeeds, keep the lock until this long after it was taken, and for
-    /// the rest of --ttl at least. This ignores the calendar, so a run by hand or an outage shifts or drops later runs, and it
-    /// lasts a day at most by default. For a cron job, use --schedule.
+    /// Run the command no more often than this. If the command succeeds, the lock stays taken until this long after the
+    /// grant, or until its TTL runs out if that is later. The maximum is the nodes' --ttl-max-ms, a day by default. For
+    /// a cron job, use --schedule instead: with --keep, a manual run or an outage shifts or drops later runs.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     #[arg(conflicts_with_all = ["repeat", "shared", "limit", "permits", "any_of"])]
     #[arg(help_heading = FURTHER_RUNS)]
     pub(super) keep: Option<Duration>,
-    /// Exit with 0 instead of 75 if the lock is held. This is for a cron job on several machines. It doesn't hide a
-    /// paused lock. With --sequence, it applies only if a higher number has run. With --schedule, it
-    /// applies only if the period is done, the job is paused, or the holder runs this period or a later one.
+    /// Exit with 0 instead of 75 if the lock is held. This is for a cron job on several machines. A paused lock still
+    /// gives 75. With --sequence, the option applies only if the lock was already granted with a higher number. With
+    /// --schedule, it applies only in three cases: the job has already succeeded for this scheduled time; the job is
+    /// paused; or the lock's holder is running the job for this scheduled time or a later one.
     #[arg(long)]
     pub(super) skip_ok: bool,
-    /// Print nothing if somebody else has the lock, or has done the job, and don't say when --repeat runs first. Signs of a
-    /// mistake, such as a wrong --schedule or a daemon that keeps a file lock, are still printed.
+    /// Print nothing if somebody else has the lock, or has done the job. With --repeat, don't print the time of the
+    /// first run. Warnings about likely mistakes, such as a wrong --schedule or a daemon that keeps a file lock, are
+    /// still printed.
     #[arg(long)]
     pub(super) quiet: bool,
     /// Start again when the command ends or the lock is lost. Use it with `--wait forever`: without that, exec ends as
-    /// soon as somebody else has the lock. With --schedule: try each period once when it begins, and wait for the lock
-    /// until the next one, or for --wait if that is above 0 and shorter.
+    /// soon as somebody else has the lock. With --schedule, exec instead tries to run the job once at each scheduled
+    /// time, and waits for the lock until the next scheduled time. A --wait above 0 can shorten that wait.
     #[arg(long)]
     #[arg(help_heading = FURTHER_RUNS)]
     pub(super) repeat: bool,
     /// Add a label for others to see, as in why=report. The host, user, process and program are added automatically.
-    /// With --file, the labels `owner_id`, `owner_kind` and `op_id` set the owner's id, kind and operation.
+    /// With --file, the labels `owner_id`, `owner_kind` and `op_id` are written to the file `NAME.meta.json`, and
+    /// `get --file` shows them.
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = labels::parser())]
     pub(super) labels: Vec<(String, String)>,
     #[command(flatten)]

@@ -32,7 +32,7 @@ Exit codes:
   1   there is no such job
   69  no node answers, there is no quorum, or the outcome is unknown
   75  the job is running
-  76  the job's last start has another fence";
+  76  the job's latest run has a fencing token other than --fence";
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum JobCommand {
@@ -45,9 +45,10 @@ pub(crate) enum JobCommand {
     Next(NextArgs),
     /// Pause a job on all hosts. It doesn't become overdue meanwhile. A run that has begun goes on.
     Pause(PauseArgs),
-    /// Resume a paused job. The periods that began during the pause don't make it overdue. Earlier ones do.
+    /// Resume a paused job. Runs that were due during the pause don't make the job overdue. Runs that it missed before
+    /// the pause still do.
     Resume(ResumeArgs),
-    /// Clear a job's last successful period, so that it can run again.
+    /// Clear a job's last success, so that the run can be repeated.
     #[command(after_help = CHANGE_EXIT_CODES)]
     Reset(ChangeArgs),
     /// Delete a job's record. Use this for a job that is retired, or moves to another time zone.
@@ -76,8 +77,9 @@ pub(crate) struct ShowArgs {
 
 #[derive(Args, Clone, Debug)]
 struct ReadArgs {
-    /// How late a job must be to count as overdue. It is overdue if a period began this long ago and has not succeeded
-    /// [default: the job's own setting, or else the node's, or else the period's length, at most 6h].
+    /// How late a job must be to count as overdue. A job is overdue if it has not succeeded this long after a scheduled
+    /// time [default: the job's own setting, or else the node's; without either, the time between scheduled runs, up to
+    /// 6h].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_overdue_after)]
     overdue_after: Option<Duration>,
     #[command(flatten)]
@@ -123,8 +125,8 @@ pub(crate) struct ResumeArgs {
 pub(crate) struct ChangeArgs {
     /// The job's lock.
     name: String,
-    /// Act only if the last start has this fencing token. `lockstead job show` shows it [default: that of the current
-    /// last start].
+    /// Act only if the last start has this fencing token. `lockstead job show` prints the fencing token with which the
+    /// job was last started [default: the token of the job's latest run].
     #[arg(long, value_name = "N")]
     fence: Option<u64>,
     #[command(flatten)]
@@ -140,8 +142,8 @@ pub(crate) struct ForgetArgs {
     /// Forget all jobs whose names begin with this. Running jobs are kept. --json prints a line for each job.
     #[arg(long, group = "jobs", conflicts_with = "fence", value_parser = NonEmptyStringValueParser::new())]
     prefix: Option<String>,
-    /// Act only if the last start has this fencing token. `lockstead job show` shows it [default: that of the current
-    /// last start].
+    /// Act only if the last start has this fencing token. `lockstead job show` prints the fencing token with which the
+    /// job was last started [default: the token of the job's latest run].
     #[arg(long, value_name = "N")]
     fence: Option<u64>,
     #[command(flatten)]

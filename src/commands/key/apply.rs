@@ -21,19 +21,19 @@ const RANDOM_LEN_MIN: usize = 32;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ApplyKeyArgs {
-    /// Its name: the program that uses it.
+    /// The key's name. Name it after the program that uses it.
     name: String,
-    /// The file with its secret. That is `lsk_` and at least 32 random letters and digits.
+    /// The file with the key's secret. A secret consists of `lsk_` and at least 32 random letters and digits.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
-    /// What it allows, as for `key new`. This can't be changed later.
+    /// What the key allows, as for `key new`. This can't be changed later.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
     allow: Vec<String>,
-    /// The most locks that it can hold at once. This is also the most job records that it can create. It can't be
+    /// The most locks that the key can hold at once. The key can also create up to N scheduled jobs. The limit can't be
     /// changed later.
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
-    /// How long its previous secret still works.
+    /// How long the previous secret still works.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "24h")]
     overlap: Duration,
     #[command(flatten)]

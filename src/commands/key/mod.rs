@@ -38,18 +38,18 @@ pub(crate) enum KeyCommand {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct NewKeyArgs {
-    /// Its name: the program that uses it.
+    /// The key's name. Name it after the program that uses it.
     name: String,
-    /// What it allows, as in `acquire:jobs/*`. That is for all locks whose names begin with jobs/. The verbs are read,
-    /// acquire and admin. `read:*` includes the state of the cluster, its metrics and backups, and `admin:*` is
-    /// everything. `read:/metrics` allows only the metrics. Repeat the option for more scopes.
+    /// What the key allows. For example, `acquire:jobs/*` lets it acquire all locks whose names begin with jobs/. The
+    /// verbs are read, acquire and admin. `read:*` includes the state of the cluster, its metrics and backups, and
+    /// `admin:*` allows everything. `read:/metrics` allows only the metrics. Repeat the option for more scopes.
     #[arg(long, value_name = "VERB:NAMES", required = true)]
     allow: Vec<String>,
-    /// Let it expire after this time, as in 90days.
+    /// The key's lifetime, as in 90days.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     expires: Option<Duration>,
-    /// The most locks that it can hold at once. This is also the most job records that it can create, and the most
-    /// sequence numbers. The three are counted separately.
+    /// The most locks that the key can hold at once. The key can also create up to N scheduled jobs, and store a
+    /// --sequence number on up to N locks. The three limits are counted separately.
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
     #[command(flatten)]
@@ -64,7 +64,7 @@ pub(crate) struct KeyListArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RotateKeyArgs {
-    /// Its name.
+    /// The key's name.
     name: String,
     /// How long the old secret still works.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "24h")]
@@ -75,7 +75,7 @@ pub(crate) struct RotateKeyArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RevokeKeyArgs {
-    /// Its name.
+    /// The key's name.
     name: String,
     #[command(flatten)]
     nodes: Nodes,

@@ -17,8 +17,8 @@ use crate::output::{Exit, Failure, Reader, Screen, Tone, escaped, fitted, quoted
 use crate::runtime::{block_on, print, print_json, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "\
-A terminal gets one row for each lock, and locks that are waited for or were lost come first. A pipe gets a few lines for \
-each, the one held longest first. Paused locks follow at the end, also if nobody holds them.
+On a terminal, each lock has one row, and locks that have waiters or were lost come first. In piped output, each lock \
+has a few lines, and the lock held longest comes first. Paused locks follow at the end, even if nobody holds them.
 
 Examples:
   lockstead list

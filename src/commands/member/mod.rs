@@ -129,7 +129,7 @@ pub(crate) struct DemoteArgs {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct TransferArgs {
-    /// The new leader [default: the best node that doesn't lead now].
+    /// The new leader [default: the healthy follower with the highest priority, and then the longest log].
     #[arg(value_parser = node_id::parse)]
     to: Option<u64>,
     #[command(flatten)]
@@ -138,7 +138,7 @@ pub(crate) struct TransferArgs {
 
 #[derive(Args, Clone, Debug)]
 struct ChangeArgs {
-    /// Act only if the membership is still this one. `status` and `member list` show it.
+    /// Act only if the membership has this version. `status` and `member list` show the current version.
     #[arg(long, value_name = "MEMBERSHIP", value_parser = membership)]
     if_membership: Option<MembershipId>,
     /// Act even if the cluster loses its quorum. Give the cluster's id to confirm.

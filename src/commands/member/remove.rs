@@ -30,11 +30,13 @@ pub(crate) struct RemoveArgs {
     /// other: those that are down first, and the leader last.
     #[arg(value_name = "ID|HOST:PORT", value_parser = parse, required = true)]
     members: Vec<MemberRef>,
-    /// Skip an address that no member has, or that now belongs to a successor. Without this option, both are errors.
+    /// Skip an address that no member has. Also skip an address that a running member has taken over from a removed
+    /// member. Without this option, both cases are errors.
     #[arg(long)]
     missing_ok: bool,
-    /// Remove a successor by its address too. That is a member which answers, and has the address of one that was
-    /// removed. Without this, only its id removes it, so that the command is safe to repeat.
+    /// Remove a successor by its address too. A successor is a running member that has taken over the address of a
+    /// removed member. By default you must name a successor by its id, so that repeating a removal can't remove the
+    /// replacement node.
     #[arg(long, env = "LOCKSTEAD_SUCCESSOR_OK", hide_env_values = true, value_parser = BoolishValueParser::new())]
     successor_ok: bool,
     #[command(flatten)]

@@ -31,7 +31,8 @@ use log_level::LogLevel;
 use old_timing::OldTiming;
 
 pub(crate) const AFTER_HELP: &str = "\
-An option on the command line wins over its environment variable, and that over the file given by --config.
+An option on the command line overrides its environment variable, and the variable overrides the file given by \
+--config.
 
 `lockstead setup` writes the certificates and the options of a cluster. To do it yourself, see `lockstead cert --help`, \
 and run the same command on each host:
@@ -83,7 +84,7 @@ pub(crate) struct ServeOptions {
     #[arg(long, value_name = "HOST:PORT", value_parser = reachable)]
     pub(crate) advertise: Option<String>,
     /// The other nodes reach the node at this address. Needed if --peer-listen is 0.0.0.0 or ::. With --bootstrap it
-    /// isn't needed: the node uses its host from --join [default: the address in --peer-listen].
+    /// isn't needed: the node takes the host name from its own entry in --join [default: the address in --peer-listen].
     #[arg(long, value_name = "HOST:PORT", value_parser = reachable)]
     pub(crate) advertise_peer: Option<String>,
     /// Use TLS, with the certificates in this directory. Clients then need an API key. See `lockstead cert --help`.
@@ -104,8 +105,8 @@ pub(crate) struct ServeOptions {
     /// Read options from this TOML file. Their names have underscores there: `election_ms = 300`.
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// Check the options, certificates and data directory, and exit. It changes nothing, and works beside a running
-    /// node. This option has no variable and no key in the file.
+    /// Check the options, certificates and data directory, and exit. The check changes nothing, and works while the
+    /// node is running. You can give this option only on the command line.
     #[arg(long)]
     pub(crate) check: bool,
 
@@ -117,12 +118,13 @@ pub(crate) struct ServeOptions {
     /// Without: any members of the cluster to join.
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub(crate) join: Vec<Endpoint>,
-    /// The cluster exists: never create one, even with --bootstrap. With an empty data directory, the node joins
-    /// through --join, or else waits to be added. Set it on all nodes once the cluster is ready. --restore still works.
+    /// Never create a new cluster, even with --bootstrap. A node with an empty data directory then joins through
+    /// --join, or else waits to be added. Set this option on all nodes once the cluster is ready. It doesn't prevent
+    /// restoring a backup with --restore.
     #[arg(long)]
     pub(crate) existing_cluster: bool,
-    /// Turn on --existing-cluster if this file exists. The node writes it once it belongs to a cluster. Keep it outside
-    /// the data directory and its volume.
+    /// Turn on --existing-cluster if this file exists. The node creates the file after becoming a member of a cluster.
+    /// Keep the file outside the data directory and its volume.
     #[arg(long, value_name = "FILE")]
     pub(crate) existing_cluster_file: Option<PathBuf>,
     /// Join as a learner: it gets all data, but has no vote until it is promoted.
@@ -131,8 +133,8 @@ pub(crate) struct ServeOptions {
     /// Wait until an operator adds this node with `lockstead member add`.
     #[arg(long)]
     pub(crate) standby: bool,
-    /// Let a new node replace the member that had its addresses, once that member has been silent for 30 s. The leader
-    /// decides this, so set it on all nodes.
+    /// Let a new node replace the member that had its addresses, once that member has been silent for 30 s. Only the
+    /// leader's setting counts, and any node may become the leader, so set this option on all nodes.
     #[arg(long)]
     pub(crate) replace_lost: bool,
 
@@ -151,9 +153,9 @@ pub(crate) struct ServeOptions {
     /// was made works again if you keep it.
     #[arg(long, value_name = "WHAT", value_enum)]
     pub(crate) keys: Option<BackupKeys>,
-    /// With --restore: begin the fencing tokens above N. Needed only if this machine's
-    /// clock is slow and can't be set, because they normally begin at tomorrow's time in microseconds since 1970. Give
-    /// that number, or the highest fencing token ever given out if that is larger.
+    /// With --restore: begin the fencing tokens above this number. Normally they begin at this machine's Unix time plus
+    /// 24 hours, in microseconds. So you need this option only if the clock is behind and you can't correct it. Give
+    /// the true Unix time plus 24 hours, in microseconds, or the highest fencing token ever issued if that is larger.
     #[arg(long, value_name = "N", value_parser = integer_in(0..=lineage::FENCE_FLOOR_MAX - 1))]
     pub(crate) fence_floor: Option<u64>,
 
@@ -161,7 +163,7 @@ pub(crate) struct ServeOptions {
     #[arg(long, help_heading = "Redis clients", value_name = "HOST:PORT")]
     pub(crate) redis_listen: Option<String>,
     /// The TTL of a key that a Redis client sets without one, as in 10m. Such a lock ends after this time, and its holder
-    /// is not told [default: such keys are refused].
+    /// is not told [default: keys without a TTL are refused].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) redis_default_ttl: Option<Duration>,
 
@@ -177,22 +179,25 @@ pub(crate) struct ServeOptions {
     /// them.
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = integer_in(4_096..=TIB))]
     pub(crate) bytes_max: u64,
-    /// The most scheduled jobs. Their records also have to fit into 8 MiB, of which each takes about 400 bytes and its
-    /// name. As many locks can have a sequence number, up to 5000.
+    /// The most scheduled jobs that the cluster stores. All job records together must also fit into 8 MiB. Each record
+    /// takes about 400 bytes plus the job's name. This option also limits how many locks can have a --sequence number,
+    /// but that limit is never above 5000.
     #[arg(long, value_name = "N", default_value_t = JOBS_MAX_DEFAULT, value_parser = integer_in(0..=20_000))]
     pub(crate) jobs_max: u64,
-    /// A scheduled job is overdue if it has not succeeded this long after a period began. This only decides what
-    /// `job list` and the metrics show, for jobs without a setting of their own [default: the period's length, at most 6h].
+    /// A scheduled job is overdue if it has not succeeded this long after a scheduled time. This affects only what
+    /// `job list` and the metrics show. A job's own --overdue-after overrides this option [default: the time between
+    /// scheduled runs, up to 6h].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) overdue_after: Option<Duration>,
-    /// The metrics name the scheduled jobs whose names begin with one of these prefixes, 1000 at most. `*` stands for all
-    /// jobs, and `off` for none.
+    /// Export per-job metrics for the scheduled jobs whose names begin with one of these prefixes. At most 1000 jobs
+    /// get these metrics. `*` stands for all jobs, and `off` for none.
     #[arg(long, value_name = "PREFIX,…", value_delimiter = ',', value_parser = lock_prefix, default_value = "*")]
     job_metrics: Vec<String>,
 
-    /// About how long followers wait for a silent leader on a fast network, in milliseconds. Nodes add the delays that
-    /// they measure. The default works up to round trips of 200 ms and syncs of 300 ms. Only values above 3000 lengthen
-    /// Raft's timeouts, for slower networks and disks [default: 300].
+    /// Roughly how long followers wait for a silent leader before they start an election, in milliseconds. Each node
+    /// lengthens this wait by the network and disk delays that it measures. The default works with round trips of up to
+    /// 200 ms and disk syncs of up to 300 ms. For slower networks or disks, give more than 3000, because only then do
+    /// Raft's other timeouts grow too [default: 300].
     #[arg(long, help_heading = "Timing, the same on all nodes", value_name = "MS",
         value_parser = integer_in(ELECTION_MS_MIN..=120_000))]
     election_ms: Option<u64>,
@@ -216,34 +221,35 @@ pub(crate) struct ServeOptions {
     /// cluster.
     #[arg(long, value_name = "MS", default_value_t = 600_000, value_parser = integer_in(100..=30 * DAY_MS))]
     pub(crate) snapshot_age_ms: u64,
-    /// The longest that the log may get because of held locks, in bytes, or twice the size of all held locks if that is more.
-    /// Snapshots don't contain held locks, so the log must keep their entries. When the log gets longer, the leader copies
-    /// the oldest of these entries to its end, and deletes its beginning. A higher value saves writes, but a restart reads
-    /// more.
+    /// How large the Raft log may grow because of held locks, in bytes. Snapshots don't contain held locks, so the log
+    /// must keep their entries. The limit is this value or twice the size of all held locks, whichever is larger. Above
+    /// the limit, the leader copies the oldest entries of held locks to the end of the log, and deletes the start of
+    /// the log. A higher value saves writes, but a restart reads more.
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 20, value_parser = integer_in(4_096..=TIB))]
     pub(crate) tail_bytes_max: u64,
 
     /// The number of worker threads. More threads answer more requests per second if cores are idle, but each request takes
-    /// longer, because threads have to wake each other. As many again serve the connections that arrive while more than
-    /// 128 are open, so that a flood can't delay Raft [default: half of the cores, 1 to 4].
+    /// longer, because threads have to wake each other. A second pool with the same number of threads serves new
+    /// connections while more than 128 are open, so that a flood of clients can't delay Raft [default: half of the
+    /// cores, 1 to 4].
     #[arg(long, help_heading = "This process", value_name = "N", value_parser = integer_in(1..=1_024))]
     pub(crate) workers: Option<u64>,
     /// Write log lines for people (text) or for programs (json).
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
     pub(crate) log_format: LogFormat,
-    /// What to log: off, error, warn, info, debug or trace, also by target as in `info,lockstead_raft=debug`. Audit
-    /// lines are always logged.
+    /// What to log: off, error, warn, info, debug or trace. You can also set a level for one log target, as in
+    /// `info,lockstead_raft=debug`. Audit lines are always logged.
     #[arg(long, value_name = "FILTER", default_value = log_level::DEFAULT, value_parser = log_level::parse)]
     pub(crate) log_level: LogLevel,
-    /// Log each grant and each end of the locks whose names begin with one of these prefixes, at every log level. `*`
-    /// stands for all locks.
+    /// Log when a lock is granted and when that grant ends, if the lock's name begins with one of these prefixes. These
+    /// lines appear at every log level. `*` stands for all locks.
     #[arg(long, value_name = "PREFIX,…", value_delimiter = ',', value_parser = lock_prefix)]
     log_locks: Vec<String>,
-    /// The memory for past holds, in bytes. Each takes about 270 bytes, plus its name, owner and labels. With a higher
-    /// value, `lockstead history` reaches further back.
+    /// The memory for the history of locks, in bytes. Each past grant takes about 270 bytes, plus the lock's name,
+    /// owner and labels. With a higher value, `lockstead history` reaches further back.
     #[arg(long, value_name = "BYTES", default_value_t = HISTORY_BYTES_DEFAULT, value_parser = integer_in(0..=256 << 20))]
     pub(crate) history_bytes: u64,
-    /// For tests: reach the node with this id at this address, whatever it advertises.
+    /// For tests: with N=HOST:PORT, connect to node N at HOST:PORT instead of at the address that it advertises.
     #[arg(long, value_name = "N=HOST:PORT,…", value_delimiter = ',', value_parser = peer_route)]
     pub(crate) peer_route: Vec<(u64, String)>,
 }
