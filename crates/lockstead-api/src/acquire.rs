@@ -29,13 +29,14 @@ pub struct AcquireRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
     pub names: Option<Vec<String>>,
-    /// A pool: 1 to 64 different locks, at most 20 KiB together. You get the first of them that has room, and `name` in
-    /// the response says which. Not with `owner`, `schedule` or `unless_done`.
+    /// A pool: 1 to 64 different locks, whose names take at most 20 KiB together. You get the first lock in the list
+    /// that is available, and `name` in the response says which. Can't be combined with `owner`, `schedule` or
+    /// `unless_done`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
     pub any_of: Option<Vec<String>>,
-    /// `shared` holds the lock beside any number of other shared holders. The default is `exclusive`. Not with
-    /// `permits` or `limit`.
+    /// `shared` holds the lock together with any number of other shared holders. The default is `exclusive`. Can't be
+    /// combined with `permits` or `limit`.
     #[serde(default, deserialize_with = "known_mode", skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<LockMode>")]
     pub mode: Option<LockMode>,
@@ -43,24 +44,26 @@ pub struct AcquireRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = LIMIT_MAX))]
     pub limit: Option<u32>,
-    /// How many of these permits you take: 1, the default, up to `limit`.
+    /// For a semaphore: how many permits you take, from 1 (the default) to `limit`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = LIMIT_MAX))]
     pub permits: Option<u32>,
-    /// How long the lock lasts without a renewal, in milliseconds: 100 to the server's maximum (a day by default).
-    /// Missing, 0 and less mean 30,000.
+    /// How long the lock lasts without a renewal, in milliseconds: 100 to the server's maximum (a day by default). If
+    /// the value is missing, 0 or negative, the TTL is 30,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<i64>,
     /// How long to wait if somebody else holds the lock, in milliseconds. 0, the default, means not at all.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// Renew the lock if this owner holds it, take it if it is free, refuse otherwise. 1 to 256 bytes. Two programs
-    /// with the same owner both get the lock. Such a renewal replaces the labels, if it has `metadata`.
+    /// A stable name for your program, 1 to 256 bytes. If this owner already holds the lock, the request renews it, and
+    /// any `metadata` in the request replaces the holder's labels. So two programs with the same owner both get the
+    /// lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub owner: Option<String>,
-    /// Repeat a request with the same id, and you get the same grant. 16 to 128 random bytes, a secret.
+    /// An idempotency key: if you repeat a request with the same ID, you get the same grant. Use 16 to 128 random
+    /// bytes, and keep the ID secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 16, max = 128))]
     pub request_id: Option<Secret>,
@@ -69,42 +72,44 @@ pub struct AcquireRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = QUEUED_MS_MAX))]
     pub queued_ms: Option<u64>,
-    /// You will ask again at once if this wait ends, so the leader keeps your place for 5 s. The 409 then shows only one
-    /// holder. Only with a `request_id`.
+    /// Set this if you will repeat the request as soon as `wait_ms` runs out. The leader then keeps your place in the
+    /// queue for 5 s, and its 409 `held` response lists only one holder. Needs a `request_id`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub continued: bool,
-    /// If the lock expires or is broken, keep it taken for this much longer, in milliseconds, so that what you began can
-    /// end. A release frees it at once. 0 is the default.
+    /// If the lock expires or an operator breaks it, nobody else gets it for this many more milliseconds, so that your
+    /// unfinished work can end. A release frees the lock without this delay. The default is 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = DELAY_MS_MAX))]
     pub delay_ms: Option<u64>,
     /// Labels that others see beside the lock, as in `{"host": "web-3"}`. Keys and values at most 4 KiB together.
     #[serde(default, deserialize_with = "labels", skip_serializing_if = "Option::is_none")]
     pub metadata: Option<BTreeMap<String, String>>,
-    /// For work that is to be done once: refuse at once, with `done`, if the lock is kept for work that is done. Only
-    /// for exclusive locks.
+    /// For work that must not be repeated. The request fails at once with 409 `done` if the current holder has marked
+    /// the work as finished, by renewing with `done`. Only for exclusive locks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unless_done: bool,
-    /// For deployments in order: refuse with `superseded` if the lock was granted with a higher number, also long ago.
-    /// With `names`, at most 8, it counts for each. Only for exclusive locks, and not with `owner`, `any_of` or `schedule`.
+    /// A number that keeps deployments in order, such as a build number. The request fails with `superseded` if the
+    /// lock was granted with a higher number before, however long ago. `names` may list at most 8 locks, and the number
+    /// applies to each lock. Only for exclusive locks, and can't be combined with `owner`, `any_of` or `schedule`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = FENCE_MAX.0))]
     pub sequence: Option<u64>,
-    /// For a job that is to succeed once per period: a cron expression as in crontab(5), at most 256 bytes. A sixth field
-    /// in front is the second. Only for one exclusive lock, and not with `owner` or `unless_done`.
+    /// A cron expression as in crontab(5), at most 256 bytes. It makes the lock a scheduled job, which may succeed once
+    /// per period (from one scheduled time to the next). If the expression has six fields, the first gives the seconds.
+    /// Only for one exclusive lock, and can't be combined with `owner` or `unless_done`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub schedule: Option<String>,
     /// The IANA time zone of `schedule`. The default is `UTC`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// If `zone` is only a guess: the POSIX rule that your clock follows, which is the last line of `/etc/localtime`. If
-    /// the two differ, the node uses a zone that has this rule.
+    /// Your host's POSIX time zone rule, which is the last line of `/etc/localtime`. Send it if you had to guess
+    /// `zone`. If `zone` doesn't match the rule, the node uses a time zone that does.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub zone_rule: Option<String>,
-    /// Your time, in RFC 3339: it picks the period of `schedule`. Send the same one with each retry. The default is the
-    /// node's time.
+    /// The time on your clock, in RFC 3339. It decides which period of `schedule` this run belongs to. Send the same
+    /// value with each retry. The default is the node's time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
 }
@@ -266,16 +271,18 @@ pub struct Granted {
     /// The grant.
     #[serde(flatten)]
     pub grant: AcquireAnswer,
-    /// The locks as you named them, if they were several. `name` is the first. Any of them renews or releases all.
+    /// If you took several locks: their names, as you sent them. `name` is the first of these. Renewing or releasing
+    /// any one of the locks renews or releases them all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
     /// With a `schedule`: when the period of this run began, in RFC 3339 and UTC.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub period: Option<String>,
-    /// With a `schedule`: when the period after it begins.
+    /// With a `schedule`: when the next period begins.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_period: Option<String>,
-    /// Signs that a `schedule`, its zone or a negative `ttl_ms` is not what you meant. Show them to the user.
+    /// Warnings about likely mistakes in `schedule` or its time zone, or about a negative `ttl_ms`. Show them to the
+    /// user.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -22,7 +22,8 @@ pub(crate) const OPERATIONS: &str =
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct BatchBody {
-    /// At most 256 operations. Each has one field, with the body of the call of that name. An acquire can't wait.
+    /// At most 256 operations. Each is an object with one field: `acquire`, `renew`, `release` or `cancel`. The field's
+    /// value is the request body of that call. An acquire can't wait.
     #[schemars(with = "Vec<DescribedOperation>", length(max = BATCH_OPERATIONS_MAX))]
     pub operations: Vec<Box<RawValue>>,
 }
@@ -67,7 +68,7 @@ impl<'a> Operation<'a> {
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct BatchAnswer<'a> {
-    /// One for each operation, in the same order.
+    /// One response for each operation, in the order of `operations`.
     #[serde(borrow)]
     pub answers: Vec<OperationAnswer<'a>>,
 }
@@ -77,7 +78,7 @@ pub struct BatchAnswer<'a> {
 #[schemars(inline)]
 #[non_exhaustive]
 pub struct OperationAnswer<'a> {
-    /// The HTTP status. After a 413, send the operation alone.
+    /// The HTTP status of the operation. If it is 413, send the operation again as a request of its own.
     pub status: u16,
     /// The body.
     #[serde(borrow)]

@@ -26,10 +26,11 @@ pub struct CancelRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = NAMES_MAX), inner(length(min = 1, max = 1_024)))]
     pub any_of: Option<Vec<String>>,
-    /// That of the acquire. Never use it again.
+    /// The `request_id` of the acquire to cancel. Never use this ID for another acquire.
     #[schemars(length(min = 16, max = 128))]
     pub request_id: Secret,
-    /// The fencing token of a grant that you keep.
+    /// If one attempt of the acquire got the lock and you want to keep it, give its fencing token. The cancel then
+    /// doesn't release that grant.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = FENCE_MAX.0))]
     pub except_fence: Option<u64>,

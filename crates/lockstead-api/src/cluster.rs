@@ -13,46 +13,50 @@ pub struct ClusterAnswer {
     pub cluster_id: Option<String>,
     /// The answering node.
     pub node_id: NodeId,
-    /// Where the other nodes reach it, `host:port`.
+    /// Where the other nodes reach this node, `host:port`.
     pub peer: String,
-    /// Which node should create the cluster, as this node sees it; null unless it waits for that.
+    /// While the answering node waits for the cluster to be created: the node that it expects to create the cluster.
+    /// Otherwise null.
     pub founder: Option<NodeId>,
-    /// The leader, if this node has heard of it within 2 s, or twice the election timeout if that is longer.
+    /// The leader's ID, if this node has heard of that leader in the last 2 s. If twice the election timeout is longer
+    /// than 2 s, that time applies instead.
     pub leader: Option<NodeId>,
-    /// The term of this node.
+    /// The Raft term of this node.
     pub term: u64,
-    /// The last index of its log.
+    /// The last index of this node's Raft log.
     pub last_log: u64,
-    /// The last index that it knows to be committed.
+    /// The last log index that this node knows to be committed.
     pub committed: u64,
-    /// The last index that it has applied.
+    /// The last log index that this node has applied.
     pub applied: u64,
-    /// The clock of the locks, in milliseconds, as far as this node has applied it.
+    /// The cluster's own clock, by which locks expire, in milliseconds. The value is that of the last log entry that
+    /// this node has applied.
     pub lease_ms: u64,
-    /// How many more voters may fail before the quorum is lost. Those that are not healthy count as failed.
+    /// How many more voters may fail before the quorum is lost. Unhealthy voters count as already failed.
     pub failures_tolerated: u64,
-    /// Its newest snapshot.
+    /// This node's newest snapshot.
     pub snapshot: Option<SnapshotBody>,
-    /// The log that it keeps.
+    /// The part of the Raft log that this node still stores.
     pub tail: TailBody,
     /// How many locks are held, those in `cooldowns` included. A lock counts once for each holder.
     pub live_records: u64,
-    /// How many locks are not held any more, and not free yet.
+    /// How many locks have expired or were broken, but can't be granted again yet because the old holder may still be
+    /// working.
     pub cooldowns: u64,
     /// How many requests wait for locks. Only the leader knows it.
     pub waiting: Option<u64>,
-    /// How long the first of them that is no standby has waited, in milliseconds: 0 if all are standbys, and null
-    /// if nobody waits.
+    /// The longest current wait for a lock, in milliseconds, ignoring waiters with the label `standby=true`. It is 0 if
+    /// all waiters have that label, and null if nobody waits.
     pub longest_wait_ms: Option<u64>,
-    /// For how long no locks are granted after a restore or recovery, in milliseconds in which there is a leader. 0
-    /// means that locks are granted.
+    /// After a restore or recovery: how much longer the cluster refuses to grant locks, in milliseconds. The time
+    /// counts down only while there is a leader. 0 means that locks are granted.
     pub hold_off_ms: u64,
-    /// How many nodes create the cluster together. No locks are granted until more than half of them vote; then this is
-    /// 0.
+    /// While a new cluster forms: the number of its initial nodes. No locks are granted until more than half of them
+    /// are voters. From then on, the value is 0.
     pub founders: u64,
     /// What the data directory occupies, in bytes, measured every few seconds.
     pub disk_bytes: u64,
-    /// The membership, as in the header `etag`; null before the node knows one.
+    /// The version of the member list, as in the header `etag`. Null until the node has a member list.
     pub membership: Option<MembershipId>,
     /// The members.
     pub members: Vec<MemberBody>,
@@ -62,25 +66,26 @@ pub struct ClusterAnswer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct SnapshotBody {
-    /// The log index up to which it stands for the log.
+    /// The snapshot replaces the log up to this index.
     pub index: u64,
-    /// The log index at which it was taken. Until a node has read the log up to there, it serves nothing.
+    /// The log index at which the snapshot was taken. A node that loads the snapshot serves nothing until it has
+    /// replayed the log up to this index.
     pub built_at: u64,
-    /// Its size.
+    /// The snapshot's size in bytes.
     pub bytes: u64,
 }
 
 /// The snapshot that was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SnapshotAnswer {
-    /// The log index up to which it stands for the log.
+    /// The snapshot replaces the log up to this index.
     pub index: u64,
-    /// The log index at which it was taken.
+    /// The log index at which the snapshot was taken.
     pub built_at: u64,
-    /// The last log index that was deleted; 0 if nothing ever was. It is behind `index` while a follower still needs
-    /// what lies between.
+    /// The last log index that was deleted; 0 if nothing ever was. It is lower than `index` while a follower still
+    /// needs the entries between the two indexes.
     pub purged_to: u64,
-    /// Its size.
+    /// The snapshot's size in bytes.
     pub bytes: u64,
 }
 
@@ -88,9 +93,9 @@ pub struct SnapshotAnswer {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct TailBody {
-    /// How many entries.
+    /// The number of stored log entries.
     pub entries: u64,
-    /// Their bytes.
+    /// The size of the stored log entries in bytes.
     pub bytes: u64,
 }
 
@@ -110,27 +115,27 @@ pub enum MemberRole {
 /// A member, as the answering node knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberBody {
-    /// Its id.
+    /// The member's ID.
     pub id: NodeId,
-    /// What it does.
+    /// The member's Raft role.
     pub role: MemberRole,
-    /// Where clients reach it, `host:port`.
+    /// Where clients reach the member, `host:port`.
     pub api: String,
-    /// Where the other nodes reach it, `host:port`.
+    /// Where the other nodes reach the member, `host:port`.
     pub peer: String,
-    /// The id of its data directory, 16 hex digits.
+    /// The id of the member's data directory, 16 hex digits.
     pub incarnation: String,
-    /// The version that it runs.
+    /// The version that the member runs.
     pub version: String,
-    /// How often it was started.
+    /// How many times the member has been started.
     pub starts: u64,
-    /// It answers the answering node. Null for a member that is new.
+    /// Whether the member responds to the node that you asked. Null for a new member.
     pub reachable: Option<bool>,
-    /// How long ago it answered last, in milliseconds.
+    /// How long ago the member last responded, in milliseconds.
     pub last_contact_ms: Option<u64>,
-    /// The last log index known to be on it. Only the leader knows it.
+    /// The last log index known to be stored on the member. Only the leader reports this.
     pub matched: Option<u64>,
-    /// How many log entries it lacks. Only the leader knows it.
+    /// How many log entries the member lacks. Only the leader reports this.
     pub lag: Option<u64>,
 }
 
@@ -139,10 +144,10 @@ pub struct MemberBody {
 pub struct HealthAnswer {
     /// `live`, `ready` or `not_ready`.
     pub status: String,
-    /// Why it is not ready, in one word.
+    /// Why the node is not ready, in one word.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The same, for people.
+    /// A human-readable explanation of `reason`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
@@ -151,15 +156,15 @@ pub struct HealthAnswer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct MemberVitals {
-    /// Its id.
+    /// The member's ID.
     pub id: NodeId,
-    /// Whether it has answered the leader lately.
+    /// Whether the member has answered the leader lately.
     pub answers_leader: Option<bool>,
-    /// The round trip to it from the answering node, in microseconds: the median of the last five.
+    /// The round-trip time from the answering node to the member, in microseconds: the median of the last five.
     pub round_trip_us: Option<u64>,
-    /// The time of a sync of its log, in microseconds: the median of the last five.
+    /// How long the member takes to sync its log to disk, in microseconds: the median of the last five syncs.
     pub sync_us: Option<u64>,
-    /// How far its wall clock is ahead of the voters' median, in milliseconds; negative if it is behind.
+    /// How far the member's wall clock is ahead of the voters' median, in milliseconds; negative if it is behind.
     pub clock_skew_ms: Option<i64>,
 }
 
@@ -175,11 +180,12 @@ impl MemberVitals {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct UnhealthyMember {
-    /// Its id.
+    /// The member's ID.
     pub id: NodeId,
-    /// The cause in one word: `silent`, `refused`, `disk`, `catching_up`, `behind`, `no_commit` or `link`. More may come.
+    /// The cause in one word: `silent`, `refused`, `disk`, `catching_up`, `behind`, `no_commit` or `link`. Later
+    /// versions may add values.
     pub reason: String,
-    /// The same, for people.
+    /// A human-readable explanation of `reason`.
     pub message: String,
 }
 

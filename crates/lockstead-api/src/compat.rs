@@ -267,9 +267,9 @@ impl From<LockState> for GetAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[doc(hidden)]
 pub struct ListAnswer {
-    /// One page of them, as they were at one moment after the request.
+    /// One page of locks, all read at the same moment after the request arrived.
     pub locks: Vec<ListedLock>,
-    /// Give this as `after` to get the next page; null after the last one.
+    /// Give this as `after` to get the next page; null on the last page.
     pub next: Option<String>,
 }
 

@@ -60,7 +60,7 @@ macro_rules! error_codes {
 error_codes! {
     /// The body is not one JSON object, or names a field twice.
     InvalidJson = "invalid_json", 400;
-    /// `field` is unknown, or not what it may be: see `allowed`.
+    /// A field is unknown or has an invalid value. In the error, `field` names it and `allowed` gives the valid values.
     InvalidField = "invalid_field", 400;
     /// `name` is missing, not a string, empty or too long.
     InvalidName = "invalid_name", 400;
@@ -80,13 +80,13 @@ error_codes! {
     InvalidMetadata = "invalid_metadata", 400;
     /// `consistency` is neither `linearizable` nor `stale`.
     InvalidConsistency = "invalid_consistency", 400;
-    /// This `request_id` was used before with another owner or other terms. Use a new one for each lock that you want.
+    /// This `request_id` was already used for an acquire with different parameters. Use a new ID for each new acquire.
     RequestIdReused = "request_id_reused", 400;
     /// No key was sent, or it is unknown, has expired or was revoked. Send `authorization: Bearer lsk_…`.
     Unauthenticated = "unauthenticated", 401;
     /// The key does not allow this. `needed` says what it lacks.
     Forbidden = "forbidden", 403;
-    /// A web page of another site sent this, or the node was called by a name that is not its own.
+    /// A web page of another site sent the request, or the URL has a host name that the node doesn't accept.
     CrossSite = "cross_site", 403;
     /// Nobody holds the lock.
     NotHeld = "not_held", 404;
@@ -102,7 +102,7 @@ error_codes! {
     RequestTimeout = "request_timeout", 408;
     /// Somebody else holds the lock, or waits for it. `holders` says who.
     Held = "held", 409;
-    /// The lock is kept because its work is done, and you asked with `unless_done`.
+    /// You sent `unless_done`, and the lock's holder has marked the work as finished.
     Done = "done", 409;
     /// The lock is not held with this token, owner or fence: it has expired, or was released. Somebody else may have it.
     NotHolder = "not_holder", 409;
@@ -124,15 +124,15 @@ error_codes! {
     WrongCluster = "wrong_cluster", 409;
     /// The membership is no longer the one of `if-match`. Nothing was changed.
     MembershipChanged = "membership_changed", 412;
-    /// The body is too large, its `names` or `any_of` are, or it has too many `operations`.
+    /// The body is too large, `names` or `any_of` is too large, or a batch has too many `operations`.
     TooLarge = "too_large", 413;
     /// The body is not declared as JSON: send `content-type: application/json`.
     UnsupportedMediaType = "unsupported_media_type", 415;
-    /// The cluster, or the key, holds as many locks as it may, or as many bytes or jobs. `what` says which.
+    /// The cluster or the API key has reached a limit, such as on locks, bytes or jobs. The error's `what` says which.
     LimitExceeded = "limit_exceeded", 429;
     /// No leader with a quorum answered in time. Nothing was changed: try again, or try another node.
     NoLeader = "no_leader", 503;
-    /// The request may or may not have taken effect: repeat it, an acquire with the same `request_id`.
+    /// The request may or may not have taken effect. Repeat it. For an acquire, use the same `request_id`.
     OutcomeUnknown = "outcome_unknown", 503;
     /// The node is still reading the log. Ask another node, or try again.
     CatchingUp = "catching_up", 503;

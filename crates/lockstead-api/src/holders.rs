@@ -17,13 +17,15 @@ use crate::operate::BreakAnswer;
 #[serde(default)]
 #[non_exhaustive]
 pub struct Terms {
-    /// All its locks that your key may read, in the order of their names.
+    /// All locks that were requested together, sorted by name. Locks that your API key may not read are left out.
     pub names: Vec<String>,
-    /// The permits that it takes of each.
+    /// How many permits were requested of each lock in `names`.
     pub permits: u32,
-    /// The most permits that may be taken in all while it holds: 1 if it is exclusive, null if there is no limit.
+    /// The `limit` of the acquire: the most permits that all holders together may take. It is 1 for an exclusive lock,
+    /// and null if there is no limit.
     pub limit: Option<u32>,
-    /// `redis` or `terraform`, if it has come through that protocol. Unlike a label, no client can set this.
+    /// `redis` or `terraform`, if the acquire came through that protocol. The server sets this field, so a client can't
+    /// forge it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub via: Option<String>,
 }
@@ -79,14 +81,14 @@ pub struct Waiter {
     /// Who it is.
     #[serde(flatten)]
     pub body: WaiterBody,
-    /// How it would share the lock.
+    /// Whether the waiter wants the lock exclusively or shared.
     #[serde(default = "exclusive")]
     pub mode: LockMode,
     /// What it asks for.
     #[serde(flatten)]
     pub terms: Terms,
-    /// If it waits for any one lock of a pool: those that your key may read, in its order. `names` then has only this
-    /// lock.
+    /// If the waiter asked for any one lock from a list: that list, without the locks that your API key may not read.
+    /// The waiter's `names` then has only the lock that you asked about.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub any_of: Vec<String>,
 }
@@ -101,12 +103,12 @@ fn exclusive() -> LockMode {
 #[schemars(!from)]
 #[non_exhaustive]
 pub struct Holders {
-    /// Who holds the lock, the oldest first: at most 100, and fewer if they have long names or labels. If very many
-    /// requests are refused at once, a refusal may show only the oldest.
+    /// Who holds the lock, the oldest first: at most 100, and fewer if they have long names or labels. In a 409 `held`
+    /// error, the list may have only the oldest holder if very many acquires are refused at once.
     pub holders: Vec<Holder>,
-    /// How many holders it has in all.
+    /// The total number of the lock's holders.
     pub holder_count: u64,
-    /// The permits that they take in all.
+    /// The total number of permits that the lock's holders have taken.
     pub permits_taken: u64,
 }
 
@@ -157,17 +159,17 @@ pub struct LockState {
     pub held: Holders,
     /// Who waits, in the order of the queue: at most the first 100. Always empty in a stale response.
     pub waiters: Vec<Waiter>,
-    /// The response comes from the node's own table and may be old.
+    /// True if the node answered from its own data, which may be out of date.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stale: bool,
-    /// Who blocks the first waiter, and who blocks that one in turn. Absent unless it says more than `holders` does, and
-    /// during the first second of a wait.
+    /// The chain of blockers: the first entry blocks the lock's first waiter, and each further entry blocks the entry
+    /// before it. Absent if it would only repeat `holders`. Also absent during the first second of a wait.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub chain: Vec<Blocker>,
-    /// Set while it is paused.
+    /// Set while the lock is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused: Option<PauseBody>,
-    /// Its last grant with a sequence number, if it had one.
+    /// The lock's latest grant whose acquire had a `sequence` number, if there was one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<SequenceBody>,
 }
@@ -192,11 +194,13 @@ impl LockState {
 #[schemars(rename = "ListAnswer")]
 #[non_exhaustive]
 pub struct LockPage {
-    /// One page of them, as they were at one moment after the request. A hold of several locks is listed under each.
+    /// One page of locks, all read at the same moment after the request arrived. A holder that took several locks in
+    /// one request is listed under each lock.
     pub locks: Vec<HeldLock>,
-    /// Give this as `after` to get the next page; null after the last one.
+    /// Give this as `after` to get the next page; null on the last page.
     pub next: Option<String>,
-    /// True if your key may read only some of the names that you asked for. The others are left out.
+    /// True if your API key may read only some of the names that you asked for. Names that it may not read are left
+    /// out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filtered: bool,
 }
@@ -219,10 +223,10 @@ pub struct HeldLock {
     /// Who holds it.
     #[serde(flatten)]
     pub held: Holders,
-    /// Set while it is paused.
+    /// Set while the lock is paused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub paused: Option<PauseBody>,
-    /// Its last grant with a sequence number, if it had one.
+    /// The lock's latest grant whose acquire had a `sequence` number, if there was one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<SequenceBody>,
 }
@@ -243,7 +247,7 @@ pub struct BrokenHold {
     /// The hold.
     #[serde(flatten)]
     pub broken: BreakAnswer,
-    /// All locks of the hold: they end together.
+    /// All locks that the holder took in the same request. They are broken together.
     #[serde(default)]
     pub names: Vec<String>,
 }

@@ -13,28 +13,35 @@ use crate::locks::{rfc3339, shown};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Blocker {
-    /// The lock that is waited for. Null if your key may not read it: the link then names nobody, and is the last.
+    /// The lock at which this blocker makes a request wait. If your API key may not read that lock, the name is null,
+    /// the blocker is not identified, and the chain ends here.
     pub name: Option<String>,
-    /// How long it has been waited for, in milliseconds.
+    /// How long the blocked request has waited for the lock, in milliseconds.
     pub waiting_ms: u64,
-    /// The blocker's fencing token. Null if the blocker is an earlier waiter.
+    /// The blocker's fencing token. Null if the blocker is not a holder, but a waiter further ahead in the queue.
     #[schemars(with = "Option<u64>")]
     pub fence: Option<Fence>,
-    /// How long the blocker has held the lock, in milliseconds. Null if it is an earlier waiter.
+    /// How long the blocker has held the lock, in milliseconds. Null if the blocker is not a holder, but a waiter
+    /// further ahead in the queue.
     pub held_ms: Option<u64>,
     /// The blocker's owner, if it named one.
     pub owner: Option<String>,
-    /// Its labels `host`, `pid`, `program` and `program_script`.
+    /// The blocker's labels `host`, `pid`, `program` and `program_script`.
     pub metadata: BTreeMap<String, String>,
-    /// The link is part of a cycle that lasts. The last link of the cycle waits for the first.
+    /// True if this blocker is part of a persistent cycle of waits, in which the last blocker waits for the first.
     pub possible_deadlock: bool,
-    /// No guess leads to this link, or closes its cycle. The first link is in the waiter's way in any case.
+    /// False if the chain up to this entry, or a cycle that the entry is part of, depends on a guess. The leader
+    /// guesses when it can't be sure that a holder and a waiter are the same caller. Even if this is false, the chain's
+    /// first entry does block the waiter.
     #[serde(default)]
     pub certain: bool,
-    /// Set if no program uses the hold any more: `kept` after its work, or `broken` or `expired` during its cooldown.
+    /// Set if the blocker no longer uses the lock, but the lock is not free yet. `kept` means that the blocker has
+    /// finished its work, and keeps the lock so that nobody repeats the work. `broken` and `expired` say how the
+    /// blocker has lost the lock.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
-    /// On the last link: the paused lock that this blocker surely waits for.
+    /// If this blocker is known to be waiting for a paused lock: that lock's name. Only the chain's last entry can have
+    /// this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for_paused: Option<String>,
 }
@@ -71,16 +78,19 @@ impl From<Link> for Blocker {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct TopAnswer {
-    /// The figures are of the holds and waits that have ended since then, or still last: RFC 3339, UTC. A new leader begins
-    /// again.
+    /// The start of the time window: RFC 3339, UTC. Time spent holding or waiting for a lock counts unless it ended
+    /// before the window began. After a change of leader, all figures start again from zero.
     pub since: String,
-    /// There were too many names to count each, so figures may be too low. They are never too high.
+    /// True if there were too many lock names to track them all. The figures may then be too low, but never too high.
     pub approximate: bool,
-    /// The `limit` highest locks by each of the four figures, those with the most time waited first.
+    /// The locks that are among the top `limit` by `waited_ms`, `held_ms`, `refusals` or `expiries`. The list is sorted
+    /// by `waited_ms`, highest first.
     pub locks: Vec<TopRow>,
-    /// The same for the prefixes that end with `/` or `:`, or before an ID.
+    /// Like `locks`, but added up by name prefix. A prefix ends with `/` or `:`, or just before an ID in the name, such
+    /// as `user-` in `user-17`.
     pub prefixes: Vec<TopRow>,
-    /// True if your key may read only some of the names that you asked for. The others are left out.
+    /// True if your API key may read only some of the names that you asked for. Names that it may not read are left
+    /// out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filtered: bool,
 }
@@ -91,15 +101,16 @@ pub struct TopAnswer {
 pub struct TopRow {
     /// The lock or the prefix.
     pub name: String,
-    /// The time that requests have waited, added up, in milliseconds. Standbys don't count.
+    /// The time that requests have waited, added up, in milliseconds. Waiters with the label `standby=true` don't
+    /// count.
     pub waited_ms: u64,
-    /// The time that holders have held it, added up, in milliseconds.
+    /// The total time for which the lock, or the locks with the prefix, were held, in milliseconds. Each holder counts.
     pub held_ms: u64,
-    /// How many holds that is.
+    /// How many grants are counted in `held_ms`.
     pub holds: u64,
-    /// Acquires that were refused because it was held, also those of Redis clients.
+    /// How many acquires were refused because the lock was held, including acquires by Redis clients.
     pub refusals: u64,
-    /// Holds that expired.
+    /// How many times a holder's TTL ran out.
     pub expiries: u64,
 }
 

@@ -26,7 +26,8 @@ pub struct DeclareJobBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub zone_rule: Option<String>,
-    /// This job is overdue this long after a period began, in milliseconds. Without it, the job keeps its setting.
+    /// The job counts as overdue if it has not succeeded this many milliseconds after a scheduled time. If you omit the
+    /// field, the job keeps its current setting.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = OVERDUE_AFTER_MS_MAX))]
     pub overdue_after_ms: Option<u64>,
@@ -48,11 +49,11 @@ impl DeclareJobBody {
 pub struct DeclareJobAnswer {
     /// The job's lock.
     pub name: String,
-    /// The time zone in which its schedule is read.
+    /// The time zone of the job's schedule.
     pub zone: String,
-    /// When its next period begins, in RFC 3339 and UTC.
+    /// The job's next scheduled time, in RFC 3339 and UTC.
     pub next_period: String,
-    /// Signs that the schedule or its zone is not what you meant. Show them to the user.
+    /// Warnings about likely mistakes in the schedule or its time zone. Show them to the user.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }
@@ -73,7 +74,7 @@ pub struct PauseJobBody {
     /// The job's lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// Why, for people: 1 to 256 bytes. Every host that tries to run the job sees it.
+    /// Why you pause the job, as free text of 1 to 256 bytes. Every host that tries to run the job sees the reason.
     #[schemars(length(min = 1, max = 256))]
     pub reason: String,
 }

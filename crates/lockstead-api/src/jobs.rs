@@ -20,11 +20,11 @@ pub struct ReleaseRequest {
     pub name: String,
     /// The token of the grant.
     pub token: Secret,
-    /// How the work ended, for the history. With a `schedule`, `done` keeps its period from being run again.
-    /// Without a result, neither a success nor a failure is recorded.
+    /// How the work ended, for the history. If the lock was acquired with a `schedule`, `done` prevents another run of
+    /// the job in the same period. Without a result, neither a success nor a failure is recorded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
-    /// With the result `failed`: the exit code of the run's command, for the record.
+    /// With the result `failed`: the exit code of the command that failed. It is stored with the result.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<u8>,
 }
@@ -71,18 +71,19 @@ impl ReleaseRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct RunBody {
-    /// The fencing token of its grant.
+    /// The fencing token of the run.
     #[schemars(with = "u64")]
     pub fence: Fence,
-    /// When its period began.
+    /// The scheduled time that the run belongs to, which is the start of its period.
     pub period: String,
-    /// When it got the lock.
+    /// When the run got the lock.
     pub started_at: String,
-    /// How long it took, in milliseconds. Null while it runs, and if it was released without a result.
+    /// How long the run took, in milliseconds. Null if it is still running, or released the lock without a `result`.
     pub duration_ms: Option<u64>,
-    /// The first 64 bytes of its label `host`.
+    /// The first 64 bytes of the run's label `host`.
     pub host: Option<String>,
-    /// In a job's record: `done`, `failed`, `timed_out`, `expired`, `broken` or `declared`. Absent without a result.
+    /// How the run ended: `done`, `failed`, `timed_out`, `expired` or `broken`. It is `declared` if the job has never
+    /// run. Absent if the run has no result, and in error responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
     /// The exit code of a command that `failed`, if it was reported.
@@ -122,11 +123,11 @@ impl From<&Run> for RunBody {
 pub struct PauseBody {
     /// The operator's reason.
     pub reason: String,
-    /// When it began.
+    /// When the pause began.
     pub at: String,
     /// The name of the operator's API key, if one was needed.
     pub by: Option<String>,
-    /// When it ends by itself, if it does.
+    /// When the pause ends automatically, if it has a time limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
 }
@@ -146,32 +147,34 @@ impl From<&Pause> for PauseBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct JobBody {
-    /// Its lock.
+    /// The job's lock.
     pub name: String,
-    /// The cron expression of its last start or declaration.
+    /// The cron expression with which the job was last started or declared.
     pub schedule: String,
-    /// The time zone of that expression.
+    /// The time zone of `schedule`.
     pub zone: String,
-    /// The last successful period. Null before the first success, and after a reset.
+    /// The scheduled time of the job's last successful run. Null before the first success, and after the job was reset.
     pub done_period: Option<String>,
-    /// The last run that began. Until the first, it has the `result` `declared`, `fence` 1, and the time of the declaration.
+    /// The run that started most recently. If the job was declared but has never run, this is a placeholder: `result`
+    /// is `declared`, `fence` is 1, and `started_at` is the time of the declaration.
     pub last_start: RunBody,
     /// The last run that succeeded.
     pub last_success: Option<RunBody>,
     /// The last run that failed, expired or was broken.
     pub last_failure: Option<RunBody>,
-    /// The last start still holds the lock.
+    /// True if the run in `last_start` still holds the lock.
     pub running: bool,
     /// When the next period begins.
     pub next_period: Option<String>,
-    /// From when on it is overdue, unless it succeeds.
+    /// When the job becomes overdue, unless it succeeds before then.
     pub overdue_at: Option<String>,
-    /// That time has passed.
+    /// True if `overdue_at` has passed.
     pub overdue: bool,
-    /// Its own time after which a period is overdue, in milliseconds.
+    /// The job's own setting for how long after a scheduled time it becomes overdue if it has not succeeded, in
+    /// milliseconds.
     #[serde(default)]
     pub overdue_after_ms: Option<u64>,
-    /// Set while it is paused. It is not overdue then.
+    /// Set while the job is paused. A paused job is never overdue.
     #[serde(default)]
     pub paused: Option<PauseBody>,
 }
@@ -208,14 +211,16 @@ impl JobBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct JobPage {
-    /// One page of them, as they were at one moment after the request.
+    /// One page of jobs, all read at the same moment after the request arrived.
     pub jobs: Vec<JobBody>,
-    /// Give this as `after` to get the next page; null after the last one.
+    /// Give this as `after` to get the next page; null on the last page.
     pub next: Option<String>,
-    /// Only if `state` was given: how many jobs with the `prefix` are in each state, whatever `contains` and `after` are.
+    /// How many jobs with the `prefix` are in each state. The counts ignore `contains` and `after`. Present only if you
+    /// gave `state`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counts: Option<JobCounts>,
-    /// True if your key may read only some of the names that you asked for. The others are left out.
+    /// True if your API key may read only some of the names that you asked for. Names that it may not read are left
+    /// out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filtered: bool,
 }
@@ -242,13 +247,13 @@ pub enum JobState {
 pub struct JobCounts {
     /// Jobs that an operator has paused.
     pub paused: u64,
-    /// Jobs with a period that has not succeeded in time.
+    /// Jobs that have not succeeded soon enough after a scheduled time.
     pub overdue: u64,
-    /// Jobs whose last start still holds the lock.
+    /// Jobs whose latest run still holds the lock.
     pub running: u64,
     /// Jobs with a run that failed, expired or was broken, and no success since.
     pub failed: u64,
-    /// All other jobs.
+    /// Jobs that are not paused, overdue, running or failed.
     pub ok: u64,
 }
 
@@ -287,7 +292,8 @@ pub struct ChangeJobBody {
     /// The job's lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// The fencing token of its last start. A job that has started since is not touched.
+    /// The job's `last_start.fence`, as `GET /v1/jobs/get` shows it. If the job has started again since you read that
+    /// value, nothing is changed.
     #[schemars(range(min = 1, max = 9_007_199_254_740_991_u64))]
     pub fence: u64,
 }
@@ -315,10 +321,11 @@ impl ChangeJobBody {
 pub struct ChangeJobAnswer {
     /// The job's lock.
     pub name: String,
-    /// After a resume: the start of the first period that the pause has excused. Absent if there is none.
+    /// Only in the response to a resume: the first scheduled time that fell within the pause, and so doesn't make the
+    /// job overdue. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_excused: Option<String>,
-    /// The start of the last such period.
+    /// Only in the response to a resume: the last scheduled time that fell within the pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_excused: Option<String>,
 }

@@ -39,21 +39,23 @@ fn parse_hash(text: &str) -> Option<KeyHash> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewKeyBody {
-    /// Its name, for people: 1 to 64 of `a-z`, `0-9`, `.`, `_` and `-`.
+    /// The key's name: 1 to 64 characters from `a-z`, `0-9`, `.`, `_` and `-`.
     #[schemars(length(min = 1, max = 64))]
     pub key: String,
-    /// The SHA-256 of its secret, in 64 hex digits. The secret has to be random: `lsk_` and at least 32 random bytes.
+    /// The SHA-256 of the key's secret, in 64 hex digits. The secret has to be random: `lsk_` and at least 32 random
+    /// bytes.
     #[schemars(length(min = 64, max = 64))]
     pub sha256: String,
-    /// What it allows: up to 16 scopes such as `acquire:jobs/*`, `read:jobs/nightly` or `admin:*`, 1,100 bytes together.
+    /// The key's permissions: up to 16 scopes such as `acquire:jobs/*`, `read:jobs/nightly` or `admin:*`, at most 1,100
+    /// bytes together.
     #[schemars(length(min = 1, max = 16))]
     pub allow: Vec<String>,
-    /// After this time it is refused, in milliseconds. Missing: never.
+    /// The key expires after this many milliseconds. By default, it never expires.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = KEY_MS_MAX))]
     pub expires_in_ms: Option<u64>,
-    /// The most locks that can be held with it at once, and the most job records made with it. Missing: as many
-    /// as the cluster allows.
+    /// The most locks that can be held with the key at once. The same number separately limits the scheduled jobs that
+    /// are created with the key. By default, only the cluster's limits apply.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub locks_max: Option<u64>,
@@ -63,14 +65,14 @@ pub struct NewKeyBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RotateKeyBody {
-    /// Its name.
+    /// The key's name.
     #[schemars(length(min = 1, max = 64))]
     pub key: String,
-    /// The SHA-256 of its new secret, in 64 hex digits.
+    /// The SHA-256 of the key's new secret, in 64 hex digits.
     #[schemars(length(min = 64, max = 64))]
     pub sha256: String,
-    /// For how long the old secret still works, in milliseconds. 0 is the default. A key has eight secrets at most: one more
-    /// ends the oldest.
+    /// For how long the old secret still works, in milliseconds. 0 is the default. A key has at most eight valid
+    /// secrets, so adding a ninth invalidates the oldest.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = KEY_MS_MAX))]
     pub overlap_ms: Option<u64>,
@@ -80,7 +82,7 @@ pub struct RotateKeyBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RevokeKeyBody {
-    /// Its name.
+    /// The key's name.
     #[schemars(length(min = 1, max = 64))]
     pub key: String,
 }
@@ -134,7 +136,7 @@ fn name(text: &str) -> Result<KeyName, &'static str> {
 /// The key is as it was to be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeyAnswer {
-    /// Its name.
+    /// The key's name.
     pub key: String,
 }
 
@@ -149,9 +151,10 @@ pub struct KeysAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct CallerAnswer {
-    /// The name of its API key, `admin.lockstead` for the admin certificate. Null if the cluster asks for none.
+    /// The name of the caller's API key, or `admin.lockstead` for the admin certificate. Null if the cluster doesn't
+    /// require API keys.
     pub key: Option<String>,
-    /// What it may do, as scopes.
+    /// The caller's permissions, such as `acquire:billing/*`.
     pub allow: Vec<String>,
     /// The `--cluster-name` of the node that responds. Null if it has none.
     #[serde(default)]
@@ -175,17 +178,17 @@ impl CallerAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct KeyBody {
-    /// Its name.
+    /// The key's name.
     pub key: String,
-    /// What it allows.
+    /// The key's permissions.
     pub allow: Vec<String>,
-    /// When it was made, or got its newest secret: RFC 3339, UTC.
+    /// When the key was created, or got its newest secret: RFC 3339, UTC.
     pub changed_at: String,
-    /// From when on it is refused; null for never.
+    /// When the key expires. Null if it never does.
     pub expires_at: Option<String>,
-    /// Until when its old secret works too; null if there is none.
+    /// After a rotation: when the key's old secret stops working. Null if there is no old secret.
     pub old_until: Option<String>,
-    /// The most locks that can be held with it at once; null for as many as the cluster allows.
+    /// The most locks that can be held with the key at once; null for as many as the cluster allows.
     pub locks_max: Option<u64>,
 }
 

@@ -64,12 +64,12 @@ pub struct RenewBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 256))]
     pub owner: Option<String>,
-    /// How long the lock lasts from now on, in milliseconds, as in an acquire. Missing means the TTL that it has. A
-    /// renewal never shortens a lock.
+    /// How long the lock lasts from now on, in milliseconds, as in an acquire. The default is the lock's current TTL. A
+    /// renewal never makes a lock expire sooner.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<i64>,
-    /// The work is done, and this is the last renewal: it only keeps others from doing the work again. This counts
-    /// only for an exclusive lock.
+    /// Set this in your last renewal to mark the work as finished. Until the lock expires, acquires with `unless_done`
+    /// then get 409 `done`, so that nobody repeats the work. Ignored unless the lock is exclusive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub done: bool,
 }
@@ -112,17 +112,17 @@ pub struct AcquireAnswer {
     #[serde(with = "token_hex")]
     #[schemars(with = "String")]
     pub token: Token,
-    /// The fencing token. It rises with every grant. Send it with every write, so that what you write to can refuse
-    /// a lower one than the highest it has seen.
+    /// The fencing token. It rises with every grant. Send it with every write, so that your database can refuse a token
+    /// that is lower than the highest it has seen.
     #[schemars(with = "u64")]
     pub fence: Fence,
     /// The TTL granted, in milliseconds.
     pub ttl_ms: u64,
-    /// What was left of it when the response was written, in milliseconds.
+    /// How much of the TTL was left when the response was written, in milliseconds.
     pub expires_in_ms: u64,
     /// How long this request waited at the nodes before it was decided, in milliseconds.
     pub waited_ms: u64,
-    /// You held the lock already, as this `owner`: the same two tokens, and a new TTL.
+    /// True if your `owner` already held the lock, so the request renewed it. `token` and `fence` are then unchanged.
     pub renewed: bool,
 }
 
@@ -159,7 +159,7 @@ pub struct RenewAnswer {
     pub fence: Fence,
     /// The TTL that the lock has now, in milliseconds. It may be more than you asked for.
     pub ttl_ms: u64,
-    /// What was left of it when the response was written, in milliseconds.
+    /// How much of the TTL was left when the response was written, in milliseconds.
     pub expires_in_ms: u64,
 }
 
@@ -204,20 +204,20 @@ pub struct HolderBody {
     pub fence: Fence,
     /// The owner, if the holder named one.
     pub owner: Option<String>,
-    /// The name of the key that the lock was taken with, `admin.lockstead` for the admin certificate. Null if the cluster
-    /// asks for none.
+    /// The name of the API key that the lock was taken with, or `admin.lockstead` for the admin certificate. Null if
+    /// the cluster doesn't require API keys.
     pub key: Option<String>,
-    /// How the holder shares the lock.
+    /// Whether the holder has the lock exclusively or shares it.
     pub mode: LockMode,
-    /// When the lock was granted, by the cluster's wall clocks: RFC 3339, UTC. For people, not for programs.
+    /// When the lock was granted, by the cluster's wall clocks: RFC 3339, UTC. Use it only for display.
     pub acquired_at: String,
-    /// What was left when the response was written, in milliseconds.
+    /// The time that was left until expiry when the response was written, in milliseconds.
     pub expires_in_ms: u64,
     /// The holder's labels.
     pub metadata: BTreeMap<String, String>,
-    /// The holder has lost the lock, which stays taken for `expires_in_ms` more. Null while it is held.
+    /// Set if this holder has lost the lock, but nobody can take its place for another `expires_in_ms`. Otherwise null.
     pub cooldown: Option<CooldownBody>,
-    /// The lock is only kept, because its work is done.
+    /// True if the holder has finished its work, and keeps the lock only so that nobody repeats the work.
     #[serde(default)]
     pub done: bool,
 }
@@ -226,9 +226,9 @@ pub struct HolderBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(inline)]
 pub struct CooldownBody {
-    /// How it was lost.
+    /// How the holder lost the lock.
     pub why: CooldownWhy,
-    /// What was given as the reason when it was broken.
+    /// The reason that the operator gave for breaking the lock.
     pub reason: Option<String>,
 }
 
@@ -273,7 +273,7 @@ impl From<&HolderView> for HolderBody {
 pub struct WaiterBody {
     /// The owner, if the waiter named one.
     pub owner: Option<String>,
-    /// How long it has waited, in milliseconds, earlier tries included.
+    /// How long the waiter has waited, in milliseconds, earlier tries included.
     pub waiting_ms: u64,
     /// The waiter's labels.
     pub metadata: BTreeMap<String, String>,

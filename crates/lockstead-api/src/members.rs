@@ -68,35 +68,35 @@ impl From<MembershipId> for String {
 pub enum MemberChange {
     /// Take a node in as a learner: it runs at `peer`, under this id, with an empty data directory.
     Add {
-        /// Its id, never used before.
+        /// The new node's ID. It must never have been used in this cluster.
         id: NodeId,
         /// Where peers reach it, `host:port`.
         peer: String,
-        /// Where clients reach it, `host:port`.
+        /// Where clients reach the member, `host:port`.
         api: String,
     },
     /// Reach a member at other addresses from now on.
     Move {
-        /// Its id.
+        /// The member's ID.
         id: NodeId,
         /// Where peers reach it, `host:port`.
         peer: String,
-        /// Where clients reach it, `host:port`.
+        /// Where clients reach the member, `host:port`.
         api: String,
     },
     /// End a node's membership for good.
     Remove {
-        /// Its id.
+        /// The member's ID.
         id: NodeId,
     },
     /// Let a learner that has caught up vote.
     Promote {
-        /// Its id.
+        /// The member's ID.
         id: NodeId,
     },
     /// Make a voter a learner.
     Demote {
-        /// Its id.
+        /// The member's ID.
         id: NodeId,
     },
     /// Hand leadership over.
@@ -127,23 +127,23 @@ pub struct MemberRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
 pub struct ToGo {
-    /// Entries.
+    /// The number of missing log entries.
     pub entries: u64,
-    /// Bytes, estimated from the mean of the log's entries.
+    /// The size of the missing entries in bytes, estimated from the average size of a log entry.
     pub bytes: u64,
 }
 
 /// The change has taken effect, now or before.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MemberAnswer {
-    /// The membership now, as in the header `etag`.
+    /// The current version of the member list, as in the header `etag`.
     pub membership: MembershipId,
-    /// This request has changed something, or may have if a response to it was lost on its way. False: nothing needed
-    /// to change.
+    /// False if nothing needed to change. True if the request changed something. Also true if a response was lost
+    /// between the nodes, so that the request may have changed something.
     pub changed: bool,
     /// Who leads now.
     pub leader: NodeId,
-    /// What the node that was added still lacks.
+    /// How much of the log the added node still has to receive.
     pub to_go: Option<ToGo>,
     /// What the operator should know of the new membership.
     pub warning: Option<String>,
@@ -268,18 +268,18 @@ pub enum MemberError {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AddMemberBody {
-    /// Its id, never used before.
+    /// The new node's ID. It must never have been used in this cluster.
     #[schemars(range(min = 1, max = NODE_ID_MAX))]
     pub id: NodeId,
-    /// Where the other nodes reach it, `host:port`, exactly as it advertises it.
+    /// The `host:port` at which other nodes reach the new node, exactly as the new node advertises it.
     pub peer: String,
-    /// Where clients reach it, `host:port`, exactly as it advertises it.
+    /// The `host:port` at which clients reach the new node, exactly as the new node advertises it.
     pub api: String,
     /// How long to wait until the node answers and has caught up, in milliseconds. Default 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// The id of the cluster: make the change even if the cluster loses its quorum.
+    /// Set this to the cluster's ID to make the change even if the cluster would lose its quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<String>,
 }
@@ -288,15 +288,15 @@ pub struct AddMemberBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AddressesBody {
-    /// Where the other nodes reach it from now on, `host:port`.
+    /// Where the other nodes reach the member from now on, `host:port`.
     pub peer: String,
-    /// Where clients reach it from now on, `host:port`.
+    /// Where clients reach the member from now on, `host:port`.
     pub api: String,
-    /// The response comes at most 5 s after this time, in milliseconds. Default 0.
+    /// Extends the request's time limit of 5 s by this many milliseconds. Default 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// The id of the cluster: make the change even if the cluster loses its quorum.
+    /// Set this to the cluster's ID to make the change even if the cluster would lose its quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<String>,
 }
@@ -305,15 +305,15 @@ pub struct AddressesBody {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LeaderBody {
-    /// Which node is to lead. Missing: whichever is best, but not the present leader.
+    /// The ID of the new leader. By default, the cluster picks the most suitable node other than the current leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = NODE_ID_MAX))]
     pub to: Option<NodeId>,
-    /// The response comes at most 5 s after this time, in milliseconds. Default 0.
+    /// Extends the request's time limit of 5 s by this many milliseconds. Default 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// The id of the cluster, to be sure that it is the right one.
+    /// The cluster's ID, as a check that the request has reached the right cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<String>,
 }
@@ -322,11 +322,11 @@ pub struct LeaderBody {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TermsBody {
-    /// How long to wait until a node that is promoted has caught up, in milliseconds. Default 0.
+    /// For a promotion: how long to wait for the learner to catch up, in milliseconds. Default 0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = WAIT_MS_MAX))]
     pub wait_ms: Option<u64>,
-    /// The id of the cluster: make the change even if the cluster loses its quorum.
+    /// Set this to the cluster's ID to make the change even if the cluster would lose its quorum.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub force: Option<String>,
 }
@@ -335,8 +335,8 @@ pub struct TermsBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EndHoldOffBody {
-    /// The id of the cluster, to confirm that it is the right one. If an old holder is still running, two programs hold
-    /// the same lock.
+    /// The cluster's ID, to confirm that you mean this cluster. If a holder from before the restore is still running,
+    /// this call lets a second program get the same lock.
     pub force: String,
 }
 

@@ -19,13 +19,14 @@ pub(crate) const PAUSE_MS_MAX: u64 = 3_650 * 86_400_000;
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct PauseLockBody {
-    /// The lock. Nobody needs to hold it.
+    /// The lock. It can be paused even if nobody holds it.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// Why, for people: 1 to 256 bytes. Everybody who asks for the lock sees it.
+    /// Why you pause the lock, as free text of 1 to 256 bytes. Everybody who asks for the lock sees the reason.
     #[schemars(length(min = 1, max = 256))]
     pub reason: String,
-    /// The pause ends by itself after this many milliseconds of wall time. Without it, it lasts until a resume.
+    /// The pause ends by itself after this many milliseconds of wall time. By default, the pause lasts until you resume
+    /// the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = PAUSE_MS_MAX))]
     pub for_ms: Option<u64>,
@@ -52,7 +53,8 @@ pub struct ResetSequenceBody {
     /// The lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// The `fence` of its `sequence`. The number of a later grant is not forgotten.
+    /// The lock's `sequence.fence`, as `GET /v1/locks/get` shows it. If the lock has been granted with a sequence
+    /// number again since you read that value, the reset fails with `superseded`.
     #[schemars(range(min = 1, max = FENCE_MAX.0))]
     pub fence: u64,
 }
@@ -74,11 +76,11 @@ impl ResetSequenceBody {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SequenceBody {
-    /// Its number. Lower ones are refused.
+    /// The sequence number of the grant. Acquires with a lower number are refused.
     pub number: u64,
-    /// Its fencing token.
+    /// The fencing token of the grant.
     pub fence: u64,
-    /// When it was granted.
+    /// When the lock was granted with this sequence number.
     pub acquired_at: String,
     /// The name of the holder's API key, if one was needed.
     pub key: Option<String>,

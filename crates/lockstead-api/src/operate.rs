@@ -14,13 +14,15 @@ pub struct BreakBody {
     /// The lock.
     #[schemars(length(min = 1, max = 1_024))]
     pub name: String,
-    /// The fencing token of the grant that is to end. A later holder is not touched.
+    /// The fencing token of the holder that is to lose the lock. A holder with another token is not affected.
     #[schemars(range(min = 1, max = 9_007_199_254_740_991_u64))]
     pub fence: u64,
-    /// Why, for people: 1 to 256 bytes. Everyone who looks at the lock sees it, and so does the log.
+    /// Why you break the lock, as free text of 1 to 256 bytes. The reason is logged, and shown to everyone who looks at
+    /// the lock.
     #[schemars(length(min = 1, max = 256))]
     pub reason: String,
-    /// Free the lock at once. Only if you are sure that its holder has stopped: else two programs hold the lock.
+    /// Free the lock at once. Set this only if you are sure that the holder has stopped. Otherwise two programs may use
+    /// the lock at the same time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub holder_is_dead: bool,
 }
@@ -48,7 +50,7 @@ pub struct BreakAnswer {
     /// The fencing token of the grant that ended.
     #[schemars(with = "u64")]
     pub fence: Fence,
-    /// How long nobody else gets the lock, in milliseconds: its holder may still count on it.
+    /// How long until somebody else can get the lock, in milliseconds. Until then, the old holder may still be working.
     pub free_in_ms: u64,
 }
 
@@ -63,7 +65,7 @@ impl BreakAnswer {
 /// Whether a fence is the one in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CheckAnswer {
-    /// The lock was held with this fencing token at some moment after the request.
+    /// True if the lock was held with this fencing token at some moment between your request and the response.
     pub current: bool,
 }
 
@@ -72,12 +74,14 @@ pub struct CheckAnswer {
 pub struct WaitingAnswer {
     /// How many requests wait.
     pub waiting: u64,
-    /// For how many locks.
+    /// How many locks have waiters.
     pub locks_waited_for: u64,
-    /// How long the first of them that is no standby has waited, in milliseconds; 0 without any.
+    /// The longest current wait, in milliseconds. Waiters with the label `standby=true` don't count. 0 if there are no
+    /// other waiters.
     pub longest_wait_ms: u64,
-    /// The locks: possible deadlocks first, those with only standbys last, and else the longest wait first. If there are
-    /// more than `limit`, half of these have the longest waits, and the others the longest queues.
+    /// The locks that have waiters, sorted by longest wait. However, possible deadlocks come first, and locks whose
+    /// waiters all have the label `standby=true` come last. If more than `limit` locks have waiters, half of the list
+    /// is chosen by longest wait, and the rest by longest queue.
     pub locks: Vec<WaitedForBody>,
 }
 
@@ -87,9 +91,10 @@ pub struct WaitingAnswer {
 pub struct WaitedForBody {
     /// The lock.
     pub name: String,
-    /// How many requests wait for it. One for a pool counts only for the first lock of its list.
+    /// How many requests wait for the lock. A request with `any_of` counts only for the first lock in its list.
     pub waiting: u64,
-    /// How long the first of them has waited, in milliseconds. Standbys count only if nobody else waits.
+    /// How long the lock's first waiter has waited, in milliseconds. Waiters with the label `standby=true` count only
+    /// if nobody else waits.
     pub longest_wait_ms: u64,
 }
 

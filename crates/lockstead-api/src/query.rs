@@ -217,7 +217,7 @@ fn overdue_after(ms: Option<String>) -> Result<Option<Duration>, ErrorBody> {
 /// The query of `GET /v1/locks/waiting`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitingQuery {
-    /// The most locks shown.
+    /// The maximum number of locks.
     pub limit: usize,
 }
 
@@ -240,7 +240,7 @@ pub struct TopQuery {
     pub prefix: String,
     /// How far to look back, in milliseconds.
     pub window_ms: u64,
-    /// How many names are shown for each figure.
+    /// How many top names to return for each of the four figures.
     pub limit: usize,
 }
 
@@ -355,7 +355,7 @@ impl WatchQuery {
 pub struct HistoryQuery {
     /// The lock. With a prefix it has no meaning: use `watched`.
     pub lock: LockKey,
-    /// The most holds shown.
+    /// The maximum number of entries per page.
     pub limit: usize,
     /// The lock, or the prefix.
     pub watched: Watched,

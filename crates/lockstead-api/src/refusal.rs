@@ -58,7 +58,7 @@ macro_rules! newer_codes {
 newer_codes! {
     /// The cluster's level is too low for this. Upgrade all nodes, then run `lockstead upgrade finish`.
     NeedsUpgrade = "needs_upgrade", 409;
-    /// This period of the job, or a later one, has succeeded. `last_success` says who ran it. Or the job is `paused`.
+    /// The job has already succeeded in this period or a later one (see `last_success`), or is paused (see `paused`).
     AlreadyDone = "already_done", 409;
     /// `at` is more than a minute ahead of this node's time. Try the other nodes, then check the clocks.
     ClockAhead = "clock_ahead", 409;
@@ -70,13 +70,13 @@ newer_codes! {
     UnknownJob = "unknown_job", 404;
     /// The job is running. Wait for its end, or break its lock.
     JobRunning = "job_running", 409;
-    /// The job's last start has another fencing token. Nothing was changed.
+    /// The `fence` that you sent is not that of the job's latest run. Nothing was changed.
     JobStarted = "job_started", 409;
     /// A watch can begin with at most 10,000 holds, of 16 MiB in all. Watch a longer prefix, or use `list`.
     InvalidPrefix = "invalid_prefix", 400;
     /// This `request_id` was cancelled. Use a new one.
     Cancelled = "cancelled", 409;
-    /// The lock was granted with a higher `sequence`, or since a reset has read it. `sequence` says to whom.
+    /// An earlier grant had a higher `sequence`, or a reset sent an outdated `fence`. See the error's `sequence`.
     Superseded = "superseded", 409;
 }
 

@@ -28,11 +28,11 @@ impl UpgradeAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct UpgradeMember {
-    /// Its id.
+    /// The member's ID.
     pub id: NodeId,
-    /// The version that it runs; null if it doesn't answer.
+    /// The version that the member runs; null if it doesn't answer.
     pub version: Option<String>,
-    /// The highest level that it supports; null if it doesn't answer.
+    /// The highest level that the member supports; null if it doesn't answer.
     pub level_max: Option<u8>,
 }
 
@@ -63,7 +63,7 @@ impl UpgradeMember {
 pub struct FinishUpgradeAnswer {
     /// The level of the cluster now.
     pub level: u8,
-    /// False if the answering node was at that level before the request.
+    /// False if the answering node was already at `level` before the request.
     pub changed: bool,
 }
 

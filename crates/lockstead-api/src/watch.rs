@@ -106,16 +106,18 @@ impl WatchedHold {
 pub struct LockHistory {
     /// The lock, or the prefix.
     pub name: String,
-    /// The holds that have ended, the latest end first. `get` shows the present ones.
+    /// One entry for each past holder, with the most recently ended first. `GET /v1/locks/get` shows the current
+    /// holders.
     pub holds: Vec<PastHold>,
-    /// The node remembers older holds than these. Ask with a higher `limit`, or for the next page.
+    /// True if the node has older entries than those on this page. Ask for the next page, or use a higher `limit`.
     pub has_more: bool,
     /// The node remembers every hold of this lock that ended after this time: RFC 3339, UTC.
     pub since: String,
     /// Give this as `after` to get the older holds; null if there are none.
     #[serde(default)]
     pub next: Option<String>,
-    /// True if your key may read only some of the names that you asked for. The others are left out.
+    /// True if your API key may read only some of the names that you asked for. Names that it may not read are left
+    /// out.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub filtered: bool,
 }
@@ -132,7 +134,7 @@ impl LockHistory {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct PastHold {
-    /// The lock. A hold of several locks is listed once for each.
+    /// The lock. A holder that took several locks in one request has an entry for each lock.
     #[serde(default)]
     pub name: String,
     /// The fencing token of the grant.
@@ -142,7 +144,7 @@ pub struct PastHold {
     pub owner: Option<String>,
     /// The name of the API key that the lock was taken with.
     pub key: Option<String>,
-    /// How the holder shared the lock.
+    /// Whether the holder had the lock exclusively or shared it.
     pub mode: LockMode,
     /// What it took.
     #[serde(flatten)]
@@ -153,17 +155,18 @@ pub struct PastHold {
     pub acquired_at: String,
     /// When the hold ended: RFC 3339, UTC.
     pub ended_at: String,
-    /// The time between the two, in milliseconds.
+    /// The time between `acquired_at` and `ended_at`, in milliseconds.
     pub held_ms: u64,
     /// How long the holder had waited for the lock, in milliseconds.
     #[serde(default)]
     pub waited_ms: u64,
-    /// `released`, `expired`, `broken`, `given_back` if the grant reached nobody, or `done` if the work was finished and
-    /// the lock was kept.
+    /// How the hold ended: `released`, `expired`, `broken`, `given_back` or `done`. `given_back` means that the cluster
+    /// released the lock because the grant never reached the client. `done` means that the holder finished its work,
+    /// and kept the lock so that nobody would repeat the work.
     pub why: String,
-    /// The reason that was given for breaking it.
+    /// The reason that was given for breaking the lock.
     pub reason: Option<String>,
-    /// The name of the API key with which it was broken.
+    /// The name of the API key with which the lock was broken.
     #[serde(default)]
     pub broken_by: Option<String>,
     /// For a run of a scheduled job: when its period began.

@@ -169,8 +169,9 @@ impl Operation<'_> {
 
     /// Describes the query field `consistency`.
     pub(super) fn takes_consistency(self) -> Self {
-        let about = "`stale` asks this node only: it needs no leader, and the response may be old. With a key, the node \
-                     must have reached a leader in the last minute.";
+        let about = "With `stale`, the node answers from its own data without asking the leader, so the response may \
+                     be out of date. If you use an API key, a stale read works only if the node has reached a leader \
+                     in the last minute.";
         self.takes_parameter(
             "query",
             "consistency",

@@ -53,7 +53,10 @@ enum NewerOperation<'a> {
 }
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Acquire without a wait, renew, release or cancel up to 256 locks in one request. Each operation has its own response. It is not a transaction, and the operations are decided in any order, except that no acquire or renewal passes an earlier release or cancel of its hold.";
+    let about = "Send up to 256 acquires, renewals, releases or cancels in one request. The acquires can't wait for a \
+                 lock. Each operation has its own response. A batch is not a transaction, and its operations may run \
+                 in any order. The one exception is that a release or cancel runs before any acquire or renewal of \
+                 the same grant that follows it in the batch.";
     routes
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
         .takes::<BatchBody>(&json!({"operations": [

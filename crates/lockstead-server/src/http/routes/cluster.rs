@@ -45,7 +45,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
             Need::ReadCluster,
             Method::GET,
             CLUSTER_PATH,
-            "Show the cluster as this node sees it. It needs no leader.",
+            "Show the cluster as this node sees it. This works without a leader.",
             get(cluster::<N>),
         )
         .responds::<View>(&json!({
@@ -58,23 +58,23 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
             "vitals": [{"id": 1, "answers_leader": true, "round_trip_us": 0, "sync_us": 850, "clock_skew_ms": 0}],
         }))
         .fails_with(&[]);
-    let about = "Make this node take a snapshot now and delete the log before it, whatever the limits say.";
+    let about = "Make this node take a snapshot and compact its log now, even if no automatic snapshot is due.";
     routes
         .add(Need::Admin, Method::POST, SNAPSHOT_PATH, about, post(snapshot::<N>))
         .takes::<Nothing>(&json!({}))
         .responds::<SnapshotAnswer>(&json!({"index": 39, "built_at": 40, "purged_to": 39, "bytes": 122}))
         .fails_with(&[]);
-    let about = "Get a backup: the highest fencing token and similar data, but no locks. See `lockstead backup save`. \
-                 The header `lockstead-age-ms` is 0 if it has all that was committed. If no leader confirms that within \
-                 2 s, the header says how old its state may be, or `unknown`.";
+    let about = "Download a backup, as `lockstead backup save` does. It contains lasting state such as the highest \
+                 fencing token, but no held locks. The response header `lockstead-age-ms` is 0 if a leader confirms \
+                 within 2 s that the node's data is up to date. Otherwise the header says how far out of date the \
+                 backup may be, or is `unknown`.";
     routes
         .add(Need::Backup, Method::GET, BACKUP_PATH, about, get(backup::<N>))
         .takes_parameter(
             "query",
             "level",
-            "The highest level that you can read. Without it the backup is of level 1, or higher if it needs that: 2 for \
-             jobs, 3 for a job's pause or `overdue_after_ms`, and 4 for a paused lock, a sequence number, or a job that \
-             was resumed or got a new schedule. It restores a cluster at that level.",
+            "The highest level (version of the data format) that the backup may have. By default, the backup has the \
+             lowest level that can store its content. A restored cluster has the level of its backup.",
             &json!({"type": "integer", "minimum": 1, "maximum": u8::MAX}),
         )
         .responds_as(OCTETS, &json!({}))
@@ -94,7 +94,7 @@ pub(super) struct Nothing {}
 struct View {
     #[serde(flatten)]
     cluster: ClusterAnswer,
-    /// The answering node is empty, and was started to create a cluster.
+    /// True if the answering node has no data yet, and was started to create a cluster.
     bootstrapping: bool,
     /// The network, disk and wall clock of each member. Values that are not known are null.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -102,7 +102,7 @@ struct View {
     /// The members that are not healthy, each with the cause. Absent if all are healthy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     unhealthy: Vec<UnhealthyMember>,
-    /// The ids of the members that have an address of a removed member. Absent if there are none.
+    /// The ids of the members that reuse an address of a removed member. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     successors: Vec<u64>,
     /// The addresses in the answering node's `--join` that belong to other clusters, each with that cluster's id. Absent
@@ -112,10 +112,11 @@ struct View {
     /// Absent unless the answering node is overloaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     overload: Option<Overload>,
-    /// How much of the answering node's capacity as leader renewals have taken in the last 30 seconds. Absent below 70.
+    /// The percentage of this leader's capacity that was spent on renewals in the last 30 seconds. Absent if it is
+    /// below 70.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     renewal_load_percent: Option<u64>,
-    /// What will break next, as far as the answering node knows. Absent if there is nothing.
+    /// Problems that the answering node sees coming, such as a certificate that expires soon. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<Warning>,
 }

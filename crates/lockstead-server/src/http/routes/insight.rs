@@ -39,7 +39,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let handler = get(move |shared, by, request| waiting::<N>(permits, shared, by, request));
     routes
         .add(Need::KeyOrNode, Method::GET, WAITING_PATH, about, handler)
-        .takes_parameter("query", "limit", "The most locks shown.", &limit)
+        .takes_parameter("query", "limit", "The maximum number of locks.", &limit)
         .responds::<Queues>(&json!({
             "waiting": 20, "standbys": 0, "locks_waited_for": 1, "longest_wait_ms": 240_000, "possible_deadlocks": 0,
             "locks": [{
@@ -56,12 +56,13 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let limit = json!({"type": "integer", "minimum": 1, "maximum": 100, "default": 10});
     let row =
         |name| json!({"name": name, "waited_ms": 93_400, "held_ms": 8_100, "holds": 75, "refusals": 3, "expiries": 0});
-    let about = "Show the locks and the prefixes with the most time waited, time held, refusals and expiries.";
+    let about = "Show the most contended locks and name prefixes, ranked by four figures: time waited, time held, \
+                 refused acquires and expiries.";
     routes
         .add(Need::Key, Method::GET, TOP_PATH, about, get(move |shared, by, request| top::<N>(permits, shared, by, request)))
         .takes_parameter("query", "prefix", "Only names that begin with this.", &json!({"type": "string"}))
-        .takes_parameter("query", "window_ms", "How far to look back. Up to a minute more is counted.", &window_ms)
-        .takes_parameter("query", "limit", "How many names are shown for each figure.", &limit)
+        .takes_parameter("query", "window_ms", "How far to look back. The window may be up to a minute longer.", &window_ms)
+        .takes_parameter("query", "limit", "How many top names to return for each of the four figures.", &limit)
         .responds::<TopAnswer>(&json!({
             "since": "2026-11-29T03:00:01.007Z", "approximate": false, "locks": [row("orders/17")], "prefixes": [row("orders/")],
         }))
@@ -76,18 +77,22 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
 struct Queues {
     /// How many requests wait.
     waiting: u64,
-    /// How many of them are standbys.
+    /// How many waiting requests are standbys: waiters with the label `standby=true`, which only wait to take over when
+    /// the holder stops.
     standbys: u64,
-    /// For how many locks.
+    /// How many locks have waiters.
     locks_waited_for: u64,
-    /// How long the first of them that is no standby has waited, in milliseconds; 0 without any.
+    /// The longest current wait, in milliseconds. Waiters with the label `standby=true` don't count. 0 if there are no
+    /// other waiters.
     longest_wait_ms: u64,
-    /// How many cycles of waits have lasted.
+    /// The number of persistent cycles in which holders appear to wait for each other's locks.
     possible_deadlocks: u64,
-    /// The locks: possible deadlocks first, those with only standbys last, and else the longest wait first. If there are
-    /// more than `limit`, half of these have the longest waits, and the others the longest queues.
+    /// The locks that have waiters, sorted by longest wait. However, possible deadlocks come first, and locks whose
+    /// waiters all have the label `standby=true` come last. If more than `limit` locks have waiters, half of the list
+    /// is chosen by longest wait, and the rest by longest queue.
     locks: Vec<Queue>,
-    /// True if your key may read only some locks. The others are left out, also of the counts.
+    /// True if your API key may read only some locks. Locks that it may not read are left out of both the list and the
+    /// counts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     filtered: bool,
 }
@@ -98,10 +103,12 @@ struct Queues {
 struct Queue {
     #[serde(flatten)]
     waited_for: WaitedForBody,
-    /// How many of its waiters are standbys.
+    /// How many of the lock's waiters have the label `standby=true`.
     standbys: u64,
-    /// Who blocks its first waiter that is no standby, and who blocks that one in turn: at most 32 links. Far down a long
-    /// list it is empty. A cycle that has not lasted yet may repeat a link.
+    /// The chain of blockers, with at most 32 entries. The first entry blocks the lock's first waiter, ignoring waiters
+    /// with the label `standby=true`. Each further entry blocks the entry before it. If `locks` is long, the locks near
+    /// its end have an empty chain. An entry may appear twice if a cycle of waits is too recent to count as a possible
+    /// deadlock.
     chain: Vec<Blocker>,
     /// Set while the lock is paused.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -58,11 +58,11 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     });
     let text = json!({"type": "string"});
     let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
-    let after = "A job is overdue this long after a period began, in milliseconds. The default is the job's own \
-                 setting, or else the node's `--overdue-after`.";
+    let after = "A job counts as overdue if it has not succeeded this many milliseconds after a scheduled time. The \
+                 default is the job's own setting, or else the node's `--overdue-after`.";
     let after_ms = json!({"type": "integer", "minimum": 0, "maximum": OVERDUE_AFTER_MS_MAX});
-    let state = "Only jobs in this state. A job has the first one that applies: `paused`, `overdue`, `running`, `failed`, `ok`. \
-                 The response then has `counts`.";
+    let state = "Only jobs in this state. A job's state is the first of these that applies: `paused`, `overdue`, \
+                 `running`, `failed`, `ok`. If you give this parameter, the response includes `counts`.";
     let states = json!({"type": "string", "enum": ["paused", "overdue", "running", "failed", "ok"]});
     routes
         .add(Need::Key, Method::GET, JOB_PATH, "Say when a scheduled job last ran, and when it is due.", get(show::<N>))
@@ -80,8 +80,18 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     routes
         .add(Need::Key, Method::GET, JOBS_PATH, "List the scheduled jobs, in the order of their names.", get(list::<N>))
         .takes_parameter("query", "prefix", "Only jobs whose names begin with this.", &text)
-        .takes_parameter("query", "after", "Only jobs after this name: `next` of the page before.", &text)
-        .takes_parameter("query", "limit", "The most jobs per page. Go on until `next` is null.", &limit)
+        .takes_parameter(
+            "query",
+            "after",
+            "Only jobs after this name. To get the next page, pass the previous response's `next`.",
+            &text,
+        )
+        .takes_parameter(
+            "query",
+            "limit",
+            "The maximum number of jobs per page. Keep fetching pages until `next` is null.",
+            &limit,
+        )
         .takes_parameter("query", "overdue_after_ms", after, &after_ms)
         .takes_parameter("query", "state", state, &states)
         .takes_list_options()

@@ -29,8 +29,12 @@ use crate::outcome::RequestEcho;
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     add_settings(routes);
     for (path, action, about) in [
-        (RESET_JOB_PATH, JobAction::Reset, "Clear the last successful period of a job, so that it can run again."),
-        (FORGET_JOB_PATH, JobAction::Forget, "Delete the record of a job. Its next run makes a new one."),
+        (
+            RESET_JOB_PATH,
+            JobAction::Reset,
+            "Clear a job's `done_period`, so that a period that has succeeded can run again.",
+        ),
+        (FORGET_JOB_PATH, JobAction::Forget, "Delete the record of a job. The job's next run creates a new record."),
     ] {
         let handler = move |shared, by, object, request| change::<N>(action, shared, by, object, request);
         routes
@@ -48,8 +52,9 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
 }
 
 fn add_settings<N: Node>(routes: &mut Routes<N>) {
-    let about = "Make a job known before it runs, so that it becomes overdue if it never does. A new schedule counts from \
-                 now on, and periods that were missed before still count. It is safe to repeat.";
+    let about = "Register a job's schedule without running the job, so that the job becomes overdue even if it never \
+                 starts. If you change the schedule, the new one applies from now on, but runs missed under the old \
+                 one still make the job overdue. The call is safe to repeat.";
     routes
         .add(Need::Key, Method::POST, DECLARE_JOB_PATH, about, post(declare::<N>))
         .takes::<DeclareJobBody>(&json!({"name": "jobs/nightly", "schedule": "0 3 * * *", "zone": "Europe/Berlin"}))
@@ -58,15 +63,16 @@ fn add_settings<N: Node>(routes: &mut Routes<N>) {
         )
         .also_fails_with(&[NewerCode::OtherZone, NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::LimitExceeded, ErrorCode::Overloaded]);
-    let about = "Pause a job: no run begins, and it is not overdue. A run that has begun goes on.";
+    let about = "Pause a job. While it is paused, no new run begins, and the job doesn't count as overdue. A run that \
+                 has already begun continues.";
     routes
         .add(Need::Key, Method::POST, PAUSE_JOB_PATH, about, post(pause::<N>))
         .takes::<PauseJobBody>(&json!({"name": "jobs/nightly", "reason": "the database is being moved"}))
         .responds::<ChangeJobAnswer>(&json!({"name": "jobs/nightly"}))
         .also_fails_with(&[NewerCode::UnknownJob, NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::LimitExceeded]);
-    let about =
-        "End the pause of a job. The periods that began during the pause don't make it overdue. Earlier ones do.";
+    let about = "End the pause of a job. Runs that were due during the pause don't make the job overdue. Runs that it \
+                 missed before the pause still do.";
     routes
         .add(Need::Key, Method::POST, RESUME_JOB_PATH, about, post(resume::<N>))
         .takes::<ResumeJobBody>(&json!({"name": "jobs/nightly"}))

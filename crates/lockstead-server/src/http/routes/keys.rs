@@ -26,7 +26,8 @@ use crate::outcome::RequestEcho;
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let sha256 = "5f70bf18a086007016e948b04aed3b82103a36bea41755b6cddfaf10ace3c6ef";
     let key = json!({"key": "billing-worker"});
-    let about = "Say which API key the caller has, and what it allows. It needs no leader, unless the key is new.";
+    let about = "Show which API key the caller has sent, and what the key allows. This works without a leader, unless \
+                 the key is so new that the node doesn't know it yet.";
     routes
         .add(Need::Key, Method::GET, WHOAMI_PATH, about, get(whoami::<N>))
         .responds::<CallerAnswer>(
@@ -46,8 +47,8 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
             "expires_at": null, "old_until": null, "locks_max": null,
         }]}))
         .fails_with(&[]);
-    let about = "Make an API key. The cluster gets only the hash of its secret, so this can be repeated. `lockstead key new` makes \
-                 up the secret, too.";
+    let about = "Create an API key. You generate the secret and send only its hash, so the call is safe to repeat. \
+                 The command `lockstead key new` generates the secret for you.";
     routes
         .add(Need::Admin, Method::POST, NEW_KEY_PATH, about, post(change::<N, NewKeyBody>))
         .takes::<NewKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "allow": ["acquire:billing/*"]}))
@@ -59,7 +60,8 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes::<RotateKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "overlap_ms": 86_400_000}))
         .responds::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::UnknownKey, ErrorCode::KeyExists]);
-    let about = "Revoke an API key. After the response no lock is taken or renewed with it. Locks that it holds end with their TTLs.";
+    let about = "Revoke an API key. Once this call returns, the key can't acquire or renew any lock. Locks that were \
+                 taken with the key stay held until their TTLs run out.";
     routes
         .add(Need::Admin, Method::POST, REVOKE_KEY_PATH, about, post(change::<N, RevokeKeyBody>))
         .takes::<RevokeKeyBody>(&key)

@@ -36,19 +36,25 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>, holder: &Value) {
     routes
         .add(Need::Key, Method::GET, LIST_PATH, "List the locks that are held, in the order of their names.", get(list::<N>))
         .takes_parameter("query", "prefix", "Only locks whose names begin with this.", &text)
-        .takes_parameter("query", "after", "Only locks after this name: `next` of the page before.", &text)
+        .takes_parameter(
+            "query",
+            "after",
+            "Only locks after this name. To get the next page, pass the previous response's `next`.",
+            &text,
+        )
         .takes_parameter(
             "query",
             "limit",
-            "The maximum number of locks per page. A page may have fewer, and with `contains` or `label` none at all: go \
-             on until `next` is null.",
+            "The maximum number of locks per page. A page may have fewer, and can even be empty if you filter by \
+             `contains` or `label`. Keep fetching pages until `next` is null.",
             &limit,
         )
-        .takes_parameter("query", "label", "Only holders with this label, as `KEY=VALUE`. Repeat it for more.", &labels)
+        .takes_parameter("query", "label", "Only holders with this label, as `KEY=VALUE`. Can be repeated.", &labels)
         .takes_parameter(
             "query",
             "has",
-            "List the locks that have a `pause`, or a `sequence`, whether or not they are held. Not with `label`.",
+            "`pause` lists the paused locks, and `sequence` lists the locks that have a sequence number. Both lists \
+             include locks that nobody holds. Can't be combined with `label`.",
             &json!({"type": "string", "enum": ["pause", "sequence"]}),
         )
         .takes_list_options()

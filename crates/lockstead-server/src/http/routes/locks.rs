@@ -35,8 +35,8 @@ pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 const HOLDS_HEADER: HeaderName = HeaderName::from_static("lockstead-holds");
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Take a lock: alone, shared, as a semaphore, several at once, or any one of a pool. It stays yours until you release it, or until its TTL runs out without a renewal.";
-    let holds = "The fencing tokens of the holds that a waiting caller has, with commas between them, or `none`. It only tells who blocks whom.";
+    let about = "Take a lock, either exclusively, shared or as a semaphore. One request can also take several locks, or any one lock from a list. The lock is yours until you release it, or until its TTL runs out without a renewal.";
+    let holds = "The fencing tokens of the locks that you already hold, separated by commas, or `none`. The leader uses this header only to report who blocks whom.";
     routes
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
         .takes_parameter("header", "lockstead-holds", holds, &json!({"type": "string"}))
@@ -87,7 +87,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .responds::<ReleaseAnswer>(&json!({"name": "jobs/nightly"}))
         .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName, ErrorCode::InvalidToken]);
-    let about = "Cancel an acquire whose outcome you don't know. Its wait and its hold end, unless the hold has an owner, and later copies of it are refused. An unknown `request_id` is no error.";
+    let about = "Cancel an acquire whose outcome you don't know. If the acquire is waiting, it leaves the queue. If it was granted, the lock is released, unless the acquire named an `owner`. Retries of the acquire that arrive after the cancel are refused. An unknown `request_id` is not an error.";
     routes
         .add(Need::Key, Method::POST, CANCEL_PATH, about, post(cancel::<N>))
         .takes::<CancelRequest>(&json!({"name": "jobs/nightly", "request_id": "c1f09e5a7b3d4862a0e4d97f5b2c8316"}))
@@ -95,8 +95,9 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::InvalidRequestId]);
     add_reads(routes);
-    let about = "Break a lock whose holder does not release it. The holder can't renew it any more, and the lock is free once \
-                 the holder can't count on it.";
+    let about = "Take a lock away from a holder that does not release it. The holder can't renew the lock any more. \
+                 It may still be working, so the lock stays taken until the remaining TTL and any `delay_ms` have \
+                 passed.";
     routes
         .add(Need::Key, Method::POST, BREAK_PATH, about, post(break_hold::<N>))
         .takes::<BreakBody>(&json!({"name": "jobs/nightly", "fence": 42, "reason": "web-3 is gone"}))
@@ -127,13 +128,13 @@ fn add_reads<N: Node>(routes: &mut Routes<N>) {
         }))
         .fails_with(&[ErrorCode::NotHeld, ErrorCode::InvalidName, ErrorCode::InvalidConsistency]);
     list::add(routes, &holder);
-    let about =
-        "Check whether a fencing token is current. For systems that locks protect, where they can't compare them.";
+    let about = "Check whether a fencing token belongs to a current holder of the lock. Use this if the system that \
+                 the lock protects can't compare fencing tokens itself.";
     let fence = json!({"type": "integer", "minimum": 1, "maximum": FENCE_MAX.0});
     routes
         .add(Need::Key, Method::GET, CHECK_PATH, about, get_route(check::<N>))
         .needs_parameter("query", "name", "The lock.", &name)
-        .needs_parameter("query", "fence", "The fencing token that the caller sent.", &fence)
+        .needs_parameter("query", "fence", "The fencing token to check.", &fence)
         .responds::<CheckAnswer>(&json!({"current": true}))
         .fails_with(&[ErrorCode::InvalidName]);
     insight::add(routes);

@@ -28,10 +28,10 @@ use crate::refused::Refused;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let (peer, api) = ("10.0.0.4:7501", "10.0.0.4:7401");
-    let about = "Add a node as a learner. Start it first, with an empty directory and --standby.";
+    let about = "Add a node as a learner. Start it first, with an empty directory and `--standby`.";
     let call = routes.add(Need::Admin, Method::POST, MEMBERS_PATH, about, post(add_member::<N>));
     describe(call.takes::<AddMemberBody>(&json!({"id": 4, "peer": peer, "api": api, "wait_ms": 60_000})));
-    let about = "Change a member's addresses. Afterwards, start the node there.";
+    let about = "Change a member's addresses. Afterwards, start the node at its new addresses.";
     let call = routes.add(Need::Admin, Method::PUT, MEMBER_PATH, about, put(move_member::<N>));
     describe(call.takes::<AddressesBody>(&json!({"peer": peer, "api": api})));
     let call = routes.add(Need::Admin, Method::POST, LEADER_PATH, "Hand leadership over.", post(lead::<N>));
@@ -53,14 +53,15 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Take away a node's vote. The node stays in the cluster as a learner.";
     let route = post(with_terms(|id| MemberChange::Demote { id }));
     describe(routes.add(Need::Admin, Method::POST, DEMOTE_PATH, about, route).takes::<TermsBody>(&json!({})));
-    let about = "Grant locks again after a restore. Only if all old holders are dead.";
+    let about = "End the waiting time after a restore, during which no locks are granted. Do this only if all \
+                 programs that held locks before the restore have stopped.";
     let call = routes.add(Need::Admin, Method::POST, HOLD_OFF_END_PATH, about, post(end_hold_off::<N>));
     describe(call.takes::<EndHoldOffBody>(&json!({"force": "7b0d3f2a9d184e6fb7c05d21e8a94c63"})));
 }
 
 /// Describes the header, the response and the errors that all these routes have in common.
 fn describe(operation: Operation<'_>) {
-    let about = "Make the change only if the membership is still this one: an `etag` of an earlier response.";
+    let about = "The `etag` of an earlier response. The request fails if the membership has changed since then.";
     let example = json!({
         "membership": "3-17", "changed": true, "leader": 2, "to_go": null,
         "warning": "4 voters tolerate no more failures than 3",

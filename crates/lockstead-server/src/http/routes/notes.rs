@@ -32,8 +32,8 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let free = json!({"name": "deploy/shop", "holders": [], "holder_count": 0, "permits_taken": 0, "waiters": []});
     let mut paused = free.clone();
     paused["paused"] = json!({"reason": "sale", "at": "2026-11-29T03:00:01.007Z", "by": "ops"});
-    let about =
-        "Pause a lock: nobody new gets it, and waiters keep their places. The response shows the holders that go on.";
+    let about = "Pause a lock: it is granted to nobody new, and waiters keep their places in the queue. Current \
+                 holders keep the lock, and the response lists them.";
     let handler = |shared, by, object, request| change::<N, _>(PauseLockBody::check, shared, by, object, request);
     routes
         .add(Need::Key, Method::POST, PAUSE_PATH, about, post(handler))
@@ -49,7 +49,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .responds::<LockState>(&free)
         .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::InvalidName]);
-    let about = "Forget the sequence number of a lock, if it has one, so that any number is granted again.";
+    let about = "Delete the `sequence` number that a lock remembers, so that the next acquire may have any number.";
     let handler = |shared, by, object, request| change::<N, _>(ResetSequenceBody::check, shared, by, object, request);
     routes
         .add(Need::Key, Method::POST, RESET_SEQUENCE_PATH, about, post(handler))

@@ -19,14 +19,16 @@ use crate::http::state::Shared;
 use crate::node::Node;
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Show the level of the cluster, and the version that each member runs now. It needs no leader.";
+    let about = "Show the cluster's level (the version of the data formats that it writes), and the Lockstead version \
+                 that each member runs. This works without a leader.";
     let member = json!({"id": 1, "version": "0.4.0+level.4", "level_max": 4});
     routes
         .add(Need::ReadCluster, Method::GET, UPGRADE_PATH, about, get(status::<N>))
         .responds::<UpgradeAnswer>(&json!({"level": 3, "level_max": 4, "members": [member]}))
         .fails_with(&[]);
-    let about = "Raise the cluster to the newest level. This can't be undone; repeating it is harmless. If a member is \
-                 down or too old, the error is `node_unreachable` and its message names the member.";
+    let about = "Raise the cluster to the newest level, so that it writes the newest data formats. This can't be \
+                 undone, but the call is safe to repeat. If a member is down or runs too old a version, the error is \
+                 `node_unreachable` and its message names the member.";
     routes
         .add(Need::Admin, Method::POST, UPGRADE_FINISH_PATH, about, post(finish::<N>))
         .takes::<Nothing>(&json!({}))

@@ -35,16 +35,21 @@ const HISTORY_BYTES_MAX: usize = 1 << 20;
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let name = json!({"type": "string", "minLength": 1, "maxLength": 1_024});
     let text = json!({"type": "string"});
-    let about = "Follow one lock, or all locks with a prefix, as server-sent events. The stream begins with `state`, unless \
-                 it resumes.";
+    let about = "Follow one lock, or all locks with a prefix, as server-sent events. The first event, `state`, lists \
+                 the current holders, unless you resume an earlier stream.";
     let data = [routes.schema_of::<WatchState>(), routes.schema_of::<WatchedHold>()];
     routes
         .add(Need::Key, Method::GET, WATCH_PATH, about, get(watch::<N>))
         .takes_parameter("query", "name", "The lock. Give either this or `prefix`.", &name)
         .takes_parameter("query", "prefix", "All locks whose names begin with this. It may be empty.", &text)
-        .takes_parameter("query", "renewals", "Send `renewed` too.", &json!({"type": "boolean", "default": false}))
+        .takes_parameter(
+            "query",
+            "renewals",
+            "Also send `renewed` events.",
+            &json!({"type": "boolean", "default": false}),
+        )
         .takes_parameter("query", "after", "Resume after the event with this id.", &text)
-        .takes_parameter("header", LAST_EVENT_ID, "The same as `after`, and it wins over it.", &text)
+        .takes_parameter("header", LAST_EVENT_ID, "The same as `after`. If you give both, this header is used.", &text)
         .responds_as(EVENT_STREAM, &json!({"schema": text, "x-event-data": data}))
         .also_fails_with(&[NewerCode::InvalidPrefix])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
@@ -54,8 +59,8 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter("query", "name", "The lock. Give either this or `prefix`.", &name)
         .takes_parameter("query", "prefix", "All locks whose names begin with this. It may be empty.", &text)
         .takes_parameter("query", "since", "Only holds that ended at or after this time, in RFC 3339.", &text)
-        .takes_parameter("query", "after", "Only older holds than those of the page before: its `next`.", &text)
-        .takes_parameter("query", "limit", "The most holds shown.", &limit)
+        .takes_parameter("query", "after", "To get the next, older page, pass the previous response's `next`.", &text)
+        .takes_parameter("query", "limit", "The maximum number of entries per page.", &limit)
         .takes_list_options()
         .responds::<LockHistory>(&json!({
             "name": "deploy/prod",
