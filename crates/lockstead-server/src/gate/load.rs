@@ -33,36 +33,38 @@ const SENDERS_SHOWN: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(inline)]
 pub(crate) struct Overload {
-    /// In each of the last three seconds, a request was queued for at least this many milliseconds, beyond three syncs
-    /// of the leader. Acquires that may wait don't count.
+    /// How long requests queue at this node, in milliseconds. In each of the last three seconds, some request queued
+    /// for at least this long. The time of three disk syncs on the leader is normal, and has been subtracted. Acquires
+    /// that may wait for a lock don't count.
     queue_delay_ms: u64,
-    /// How full its room for waiters and watches is, or the half of it that one API key may take.
+    /// How much of the node's limit on waiters and watches is in use, in percent. One API key may use half of that
+    /// limit. If a key has used a higher percentage of its half, that percentage is shown instead.
     waiting_room_percent: u64,
-    /// If requests queue: up to three senders, those with the most requests in the last second.
+    /// If requests are queueing: up to three clients that sent the most requests in the last second.
     busiest: Vec<BusySender>,
-    /// If the room is nearly full: up to three senders, those with the most places in it.
+    /// If the node is near its limit on waiters and watches: up to three clients that use the most of that limit.
     most_waiting: Vec<WaitingSender>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(inline)]
 struct WaitingSender {
-    /// Its IP address. Behind a proxy it is the proxy's.
+    /// The client's IP address, or the proxy's if the client is behind a proxy.
     address: String,
-    /// The name of its API key; null without one.
+    /// The name of the client's API key; null without one.
     key: Option<String>,
-    /// Its waiters, watches and subscriptions.
+    /// How many waiters, watches and subscriptions the client has.
     places: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[schemars(inline)]
 struct BusySender {
-    /// Its IP address. Behind a proxy it is the proxy's.
+    /// The client's IP address, or the proxy's if the client is behind a proxy.
     address: String,
-    /// The name of its API key; null without one.
+    /// The name of the client's API key; null without one.
     key: Option<String>,
-    /// Each operation of a batch counts as a request, and so does each new connection.
+    /// The client's request rate. Each operation of a batch counts as a request, and so does each new connection.
     requests_per_second: u64,
 }
 

@@ -28,11 +28,11 @@ const KEYS_NAMED_MAX: usize = 10;
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(inline)]
 pub(crate) struct Warning {
-    /// `limit`, `certificate`, `key`, `upgrade` or `pause`. More may come.
+    /// The subject of the warning: `limit`, `certificate`, `key`, `upgrade` or `pause`. Later versions may add values.
     about: &'static str,
-    /// The answering node, or null if it concerns the whole cluster.
+    /// The answering node, or null if the warning concerns the whole cluster.
     node: Option<NodeId>,
-    /// The cause and what to do, for people.
+    /// A human-readable explanation of the cause and of what to do.
     message: String,
 }
 
