@@ -80,7 +80,7 @@ error_codes! {
     InvalidMetadata = "invalid_metadata", 400;
     /// `consistency` is neither `linearizable` nor `stale`.
     InvalidConsistency = "invalid_consistency", 400;
-    /// This `request_id` was already used for an acquire with different parameters. Use a new ID for each new acquire.
+    /// This `request_id` was already used with a different owner, locks, permits or limit. Use a new ID.
     RequestIdReused = "request_id_reused", 400;
     /// No key was sent, or it is unknown, has expired or was revoked. Send `authorization: Bearer lsk_…`.
     Unauthenticated = "unauthenticated", 401;

@@ -35,8 +35,11 @@ pub(super) const EXAMPLE_TOKEN: &str = "5b0c3f2a9d184e6fb7c05d21e8a94c63";
 const HOLDS_HEADER: HeaderName = HeaderName::from_static("lockstead-holds");
 
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
-    let about = "Take a lock, either exclusively, shared or as a semaphore. One request can also take several locks, or any one lock from a list. The lock is yours until you release it, or until its TTL runs out without a renewal.";
-    let holds = "The fencing tokens of the locks that you already hold, separated by commas, or `none`. The leader uses this header only to report who blocks whom.";
+    let about = "Take a lock, either exclusively, shared or as a semaphore. One request can also take several locks, \
+                 or any one lock from a list. The lock is yours until you release it, or until its TTL runs out \
+                 without a renewal.";
+    let holds = "The fencing tokens of the locks that you already hold, separated by commas, or `none`. The leader \
+                 uses this header only to report who blocks whom.";
     routes
         .add(Need::Key, Method::POST, ACQUIRE_PATH, about, post(acquire::<N>))
         .takes_parameter("header", "lockstead-holds", holds, &json!({"type": "string"}))
@@ -87,7 +90,9 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .responds::<ReleaseAnswer>(&json!({"name": "jobs/nightly"}))
         .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::NotHolder, ErrorCode::InvalidName, ErrorCode::InvalidToken]);
-    let about = "Cancel an acquire whose outcome you don't know. If the acquire is waiting, it leaves the queue. If it was granted, the lock is released, unless the acquire named an `owner`. Retries of the acquire that arrive after the cancel are refused. An unknown `request_id` is not an error.";
+    let about = "Cancel an acquire whose outcome you don't know. If the acquire is waiting, it leaves the queue. If \
+                 it was granted, the lock is released, unless the acquire named an `owner`. Retries of the acquire \
+                 that arrive after the cancel are refused. An unknown `request_id` is not an error.";
     routes
         .add(Need::Key, Method::POST, CANCEL_PATH, about, post(cancel::<N>))
         .takes::<CancelRequest>(&json!({"name": "jobs/nightly", "request_id": "c1f09e5a7b3d4862a0e4d97f5b2c8316"}))
@@ -95,6 +100,10 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .also_fails_with(&[NewerCode::NeedsUpgrade])
         .fails_with(&[ErrorCode::InvalidName, ErrorCode::InvalidRequestId]);
     add_reads(routes);
+    add_break(routes);
+}
+
+fn add_break<N: Node>(routes: &mut Routes<N>) {
     let about = "Take a lock away from a holder that does not release it. The holder can't renew the lock any more. \
                  It may still be working, so the lock stays taken until the remaining TTL and any `delay_ms` have \
                  passed.";
