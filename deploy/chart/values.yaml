@@ -83,7 +83,7 @@ redis:
   # For example 6379. Default: off.
   port: 0
   # The TTL of a key that is set without one, as in 10m. Such a lock ends after this time, and its holder is not told.
-  # At most the longest TTL, a day by default. Default: such keys are refused.
+  # At most the longest TTL, a day by default. Default: keys without a TTL are refused.
   defaultTtl: ""
 
 # The DNS domain of the Kubernetes cluster. It is part of each member's address, so it can't be changed later.
