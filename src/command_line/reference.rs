@@ -43,7 +43,7 @@ fn the_command_line_page_has_every_command_and_option() {
     let general = after_help("lockstead", &program, &mut exit_codes);
     let common = Common { shared: shared_rows(&program, &connection), connection };
     let [connection, shared] = [&common.connection, &common.shared].map(|rows| table(rows));
-    let mut page = format!("{general}\n## Connection options\n{connection}\n## Shared options\n{shared}");
+    let mut page = format!("{general}\n## Connection options\n{connection}\n## Common options\n{shared}");
     for (purpose, names) in COMMANDS {
         writeln!(page, "\n## {purpose}").unwrap();
         for name in names {
@@ -105,9 +105,9 @@ fn describe(page: &mut String, parent: &str, command: &Command, common: &Common,
     }
     let shared = options.extract_if(.., |row| common.shared.contains(row));
     let shared: Vec<_> = shared.map(|row| format!("`{}`", option_in(&row))).collect();
-    links.extend((!shared.is_empty()).then(|| format!("the [shared](#shared-options) {}", shared.join(", "))));
+    links.extend((!shared.is_empty()).then(|| format!("the [common options](#common-options) {}", shared.join(", "))));
     if !links.is_empty() {
-        writeln!(page, "\nIt takes {}.", links.join(", and ")).unwrap();
+        writeln!(page, "\nThis command takes {}.", links.join(", and ")).unwrap();
     }
     page.push_str(&table(&options));
     page.push_str(&after_help(&name, command, exit_codes));
