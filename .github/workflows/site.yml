@@ -1,4 +1,4 @@
-# Puts the manual of a published release on GitHub Pages.
+# Puts the manual of the latest release on GitHub Pages, even if the new release is a patch for an older version.
 name: Site
 
 on:
@@ -10,13 +10,15 @@ permissions:
   id-token: write
   pages: write
 
+concurrency: pages
+
 jobs:
   deploy:
     runs-on: ubuntu-24.04
     environment: github-pages
     steps:
       - run: |
-          gh release download "$GITHUB_REF_NAME" --pattern '*-manual.tar.gz'
+          gh release download --pattern '*-manual.tar.gz'
           mkdir site
           tar -xzf ./*-manual.tar.gz --strip-components=1 --directory site
         env:
