@@ -40,7 +40,7 @@ final class CallerHolds
         $id = spl_object_id($hold);
         $caller = $this->callers[$id] ?? 0;
         unset($this->holds[$caller][$id], $this->guards[$id], $this->callers[$id]);
-        if (($this->holds[$caller] ?? null) === []) {
+        if (empty($this->holds[$caller])) {
             unset($this->holds[$caller]);
         }
     }
@@ -50,7 +50,7 @@ final class CallerHolds
     {
         $holds = $this->holds[self::caller()] ?? [];
         $id = array_key_last($holds);
-        // A mock has no fence.
+        // @mago-expect analysis:redundant-logical-operation A mock has no fence.
         if ($id !== null && isset($lock->fence) && $holds[$id]->fence === $lock->fence) {
             unset($this->guards[$id]);
         }

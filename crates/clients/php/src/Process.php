@@ -14,10 +14,7 @@ namespace Lockstead;
  */
 final class Process
 {
-    /**
-     * @var list<Transport>
-     * @mago-expect analysis:write-only-property It only keeps them from being freed.
-     */
+    /** @var list<Transport> This only keeps them from being freed. */
     private static array $inherited = [];
 
     private readonly int|false $id;
