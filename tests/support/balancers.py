@@ -1,6 +1,7 @@
 """nginx and haproxy in front of a cluster, with the configurations in deploy/."""
 
 import http.client
+import re
 import subprocess
 
 from tests.support.expect import Unexpected, eventually
@@ -18,7 +19,7 @@ REDIS_SECTION = "# For Redis clients."
 
 
 class Balancer:
-    """A running load balancer. Only the addresses and paths of its configuration are changed.
+    """A running load balancer. Only the addresses, paths and logging of its configuration are changed.
 
     For nodes without a Redis port, that section is deleted, as its comment says.
     """
@@ -34,6 +35,8 @@ class Balancer:
         self.redis_address = LOOPBACK, free_port()
         changes |= {f"10.0.0.{n}:6380": f"{host}:{port}" for n, (host, port) in enumerate(cluster.redis_addresses, 1)}
         changes |= {"10.0.0.10:6380": f"{LOOPBACK}:{self.redis_address[1]}", "/etc/nginx/": f"{folder}/"}
+        changes |= {"option httpchk": "option log-health-checks\n    option httpchk"}
+        self.checked_nodes = len(cluster.nodes) if program == "haproxy" else 0
         if cluster.redis_addresses:
             (folder / "modules-enabled").mkdir()
             (folder / "modules-enabled/stream.conf").write_text(f"load_module {BALANCERS.folder / STREAM_MODULE};")
@@ -59,6 +62,9 @@ class Balancer:
     def is_ready(self):
         if self.process.poll() is not None:
             raise Unexpected(f"{self.name} has ended: {self.log.read_text()}")
+        # Until a node has passed its first check, haproxy takes it out after one failed check instead of three.
+        if len(set(re.findall(r"Health check for server (\S+) succeeded", self.log.read_text()))) < self.checked_nodes:
+            return False
         connection = http.client.HTTPConnection(self.address, timeout=2)
         try:
             connection.request("GET", f"{PREFIX}/readyz")
