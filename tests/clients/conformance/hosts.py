@@ -84,7 +84,9 @@ def further_waiters_for_one_lock_queue_in_the_client_and_hold_up_no_nested_acqui
         eventually("the crowd waits", lambda: queue_length(t, lock) >= WAITERS_MAX, within=60)
         eventually("some time has passed", lambda: t.cluster.get(lock)["queue"][-1]["waiting_ms"] > 2_000)
         early = first_requests()
-        expect({"at_the_node": len(early)}, at_the_node=WAITERS_MAX)
+        # Tasks inherit the outer lock, and one caller that may hold a lock skips the client's queue.
+        skipping = 1 if t.language == "asyncio" else 0
+        expect({"at_the_node": len(early)}, at_the_node=WAITERS_MAX + skipping)
         expect(client("lock", name=lock, owner="me", guard="inner", wait=300), fence=outer["fence"])
         expect(client("unlock", name=lock, guard="inner"))
         link.requests.clear()
