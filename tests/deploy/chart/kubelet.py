@@ -33,6 +33,10 @@ UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
 UNVERIFIED.check_hostname, UNVERIFIED.verify_mode = False, ssl.CERT_NONE
 
 
+class MissingSource(Exception):
+    """A container's variables come from a ConfigMap or a Secret that does not exist."""
+
+
 class Busybox:
     """A stand-in for the image of that name, from the host's static program. It runs as any user."""
 
@@ -108,7 +112,7 @@ class Container:
                 case {"valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}:
                     value = self._pod.name
                 case {"valueFrom": {"configMapKeyRef": {"name": name, "key": key}}}:
-                    value = self._pod.api.get("configmaps", self._pod.namespace, name)["data"][key]
+                    value = entries_of({"configMapRef": {"name": name}}, self._pod.api, self._pod.namespace)[key]
                 case _:
                     raise NotImplementedError(variable)
             variables[variable["name"]] = value
@@ -148,7 +152,12 @@ class Container:
         if self._process is None:
             is_due = self._pod.spec["restartPolicy"] == "Always" and time.monotonic() >= self._restart_at
             if may_start and (not self.starts or is_due):
-                self._start()
+                try:
+                    self._start()
+                except MissingSource as source:
+                    # A kubelet tries again. `helm uninstall` can delete the source before the pod.
+                    with self._pod.log.open("a") as log:
+                        print("waiting for", source, file=log)
             return
         startup = self._probes.get("startupProbe")
         if startup and startup.passing:
@@ -381,7 +390,8 @@ def entries_of(source, api, namespace):
     """The variables that an item of `envFrom` stands for."""
     [(kind, reference)] = source.items()
     found = api.get({"configMapRef": "configmaps", "secretRef": "secrets"}[kind], namespace, reference["name"])
-    assert found or reference.get("optional"), f"the container can't start without {source}"
+    if not found and not reference.get("optional"):
+        raise MissingSource(source)
     entries = (found or {}).get("data", {})
     return {key: base64.b64decode(value).decode() if kind == "secretRef" else value for key, value in entries.items()}
 
