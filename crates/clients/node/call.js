@@ -658,9 +658,7 @@ class Call {
     // new connection on which no request comes, so that is not its failure.
     const wasBlocked =
       age === "young" && performance.now() - started > wait + STALE;
-    if (wasBlocked && exchange.isConnected && !exchange.hasHead) {
-      return this.#start(address);
-    }
+    if (wasBlocked && exchange.mayHaveBeenLate) return this.#start(address);
     // After a good handshake, the scheme and the certificate are right.
     if (address.isSecure && exchange.mayHaveArrived) {
       verdict.isMisconfigured = false;

@@ -32,6 +32,8 @@ class Exchange {
   outcome;
   #request;
   #isOver = false;
+  /** @type {number | undefined} */
+  #status;
 
   /**
    * @param {import("./addresses.js").Address} address
@@ -93,6 +95,14 @@ class Exchange {
     return this.#request.reusedSocket && !this.hasHead;
   }
 
+  /**
+   * After a failure: whether the other side may have stopped waiting for the
+   * request. A node then closes the connection, and haproxy sends a 408 first.
+   */
+  get mayHaveBeenLate() {
+    return this.isConnected && (!this.hasHead || this.#status === 408);
+  }
+
   /** Closes the connection, and so withdraws the request. */
   close() {
     if (!this.#isOver) this.#request.destroy();
@@ -104,6 +114,7 @@ class Exchange {
    */
   #read(response, resolve) {
     this.hasHead = true;
+    this.#status = response.statusCode;
     /** @type {Buffer[]} */
     const chunks = [];
     let bytes = 0;

@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import net from "node:net";
+import { pipeline } from "node:stream";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -9,6 +12,7 @@ import {
   never,
   newName,
   node,
+  program,
   proxy,
   recorder,
   refusal,
@@ -48,6 +52,28 @@ describe("behind a proxy", { concurrency: true, ...limit }, () => {
     );
     const client = new Client(link.url, { timeout: 0 });
     assert.ok(await client.acquire(newName(), { wait: 0 }));
+  });
+
+  test("a 408 that a blocked event loop has caused fails no call", async (t) => {
+    const { hostname, port } = new URL((await proxy(t)).url);
+    let connections = 0;
+    const server = net.createServer((socket) => {
+      if (++connections > 1)
+        return pipeline(socket, net.connect(port, hostname), socket, () => {});
+      // This is how haproxy ends a connection on which no request comes.
+      socket.on("error", () => {}).resume();
+      socket.end("HTTP/1.1 408 Time-out\r\ncontent-length: 0\r\n\r\n");
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close());
+    const { stdout } = await program(`
+      const url = "http://127.0.0.1:${server.address().port}";
+      const asked = new Client(url, { timeout: 5_000 }).get("${newName()}");
+      await new Promise(process.nextTick);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6_500);
+      console.log((await asked) ?? "free");
+    `);
+    assert.equal(stdout, "free\n");
   });
 
   test("a silent try gets a second one", async (t) => {
