@@ -167,6 +167,9 @@ def new_engine(folder):
         run("mount", "--bind", folder / "resolv.conf", "/etc/resolv.conf")
         for path in "/run", "/dev/shm", "/sys/fs/cgroup", STATE:
             run("mount", "--mkdir", "--types=tmpfs", "tmpfs", path)
+        # crun gives a container's stdin to the container's user. That must not change the machine's /dev/null.
+        run("cp", "--archive", "/dev/null", "/run/null")
+        run("mount", "--bind", "/run/null", "/dev/null")
         run("ip", "address", "add", NAME_SERVER, "dev", "lo")
         # The bridge's MAC address changes as containers come and go. Unless the kernel announces that, the
         # other containers can't reach their name server until their ARP entries expire.

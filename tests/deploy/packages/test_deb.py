@@ -92,7 +92,8 @@ def mount_layer(folder: Path) -> Path:
     run("mount", "-t", "overlay", "overlay", "-o", f"lowerdir=/,upperdir={folder}/upper,workdir={folder}/work", root)
     run("mount", "-t", "proc", "proc", root / "proc")
     run("mount", "-t", "tmpfs", "tmpfs", root / "run")
-    run("mount", "-t", "tmpfs", "tmpfs", root / "dev")
+    # A tmpfs is sticky by default. Then even root's shell can't write to a device of another owner.
+    run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", root / "dev")
     run("cp", "--archive", "/dev/null", "/dev/zero", "/dev/random", "/dev/urandom", "/dev/fd", root / "dev")
     return root
 
