@@ -25,11 +25,13 @@ FOREIGN = [
     *(f"lockstead_core::jobs::{name}" for name in ("Job", "JobAction", "JobChange", "JobSetting", "Pause", "Run")),
     *(f"lockstead_core::insight::{name}" for name in ("Link", "Top")),
     *(f"lockstead_core::notes::{name}" for name in ("LockPause", "NoteChange", "Sequenced")),
-    "std::os::fd::BorrowedFd",
+    *("std::os::fd::BorrowedFd", "std::fs::File"),
 ]
 DERIVED = {"Deserialize": "DeserializeOwned", "thiserror::Error": "std::error::Error", "JsonSchema": "Sized"}
 # Traits that name a private type, or a crate that users don't get from us.
 NOT_PUBLIC = "From<SaidHolders>", "JsonSchema"
+# Hidden, and only for the `lockstead` program.
+INTERNAL_METHODS = ("acquire_for_command",)
 FUNCTION = r"pub (?:const )?(async )?fn (\w+)(<[^(]*>)?\((.*?)\)(?: -> ([^{\n]*))? \{\n"
 
 
@@ -41,7 +43,7 @@ def code(path):
 def exports(source, module):
     crate, _, inner = module.partition("::")
     text = code(source / "crates" / crate.replace("_", "-") / "src" / f"{inner or 'lib'}.rs")
-    used = " ".join(re.findall(r"^pub use \w+::([^;]*);", text, re.MULTILINE))
+    used = " ".join(re.findall(r"^pub use (?:\w+::)+([^;]*);", text, re.MULTILINE))
     return set(re.findall(r"\w+", used) + re.findall(r"^pub (?:const|struct|enum) (\w+)", text, re.MULTILINE))
 
 
@@ -141,7 +143,8 @@ def statements(text, public):
         if trait not in ("", "Drop") and public & {name, *re.findall(r"\w+", trait)}:
             yield implements(name, [trait.replace("&", "&'static ")])
         elif name in public:
-            yield from (call(name, *found) for found in re.findall(FUNCTION, body, re.DOTALL))
+            methods = re.findall(FUNCTION, body, re.DOTALL)
+            yield from (call(name, *found) for found in methods if found[1] not in INTERNAL_METHODS)
     for name, argument, body in re.findall(r"^impl (\w+)(<\w+>) \{(.*?)^\}", text, re.MULTILINE | re.DOTALL):
         if name in public:
             yield from (call(f"{name}::{argument}", *found) for found in re.findall(FUNCTION, body, re.DOTALL))
@@ -149,7 +152,7 @@ def statements(text, public):
 
 def freeze(source, module):
     crate, _, inner = module.partition("::")
-    files = sorted((source / f"crates/lockstead-{crate}/src").glob(f"{inner or '*'}.rs"))
+    files = sorted((source / f"crates/lockstead-{crate}/src").rglob(f"{inner or '*'}.rs"))
     text = "".join(code(file) for file in files if f"{module}::{file.stem}" not in MODULES)
     public = exports(source, f"lockstead_{module}")
     body = "\n".join(statements(text, public)).replace("bytes::Bytes", "Bytes").replace("crate::api::", "api::")

@@ -8,12 +8,14 @@ import tarfile
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 from tests.support.cluster import Certificates, Node
 from tests.support.expect import PATIENCE, eventually, require
 from tests.support.redisson_clients import LOCK, UNLOCK
+from tests.system.upgrades.raw_http import ask_with, bearer
 from tests.system.upgrades.raw_redis import ask_redis
 
 DAY_MS = 86_400_000
@@ -22,6 +24,8 @@ DECLARE, PAUSE, RESUME = "/v1/jobs/declare", "/v1/admin/jobs/pause", "/v1/admin/
 CANCEL = "/v1/locks/cancel"
 PAUSE_LOCK = "/v1/admin/locks/pause"
 NIGHTLY = {"schedule": "0 3 * * *", "zone": "UTC"}
+# The limit on job records and on sequence numbers, from level 5 on. Each has a reserve of 10.
+RECORDS_MAX = 50
 
 Json = dict[str, Any]
 Requests = list[tuple[str, Json | None]]
@@ -38,6 +42,11 @@ def options(binary, command=()):
     for name in re.findall(r"^  ([a-z][a-z-]*)  ", text.split("\nOptions:")[0], re.MULTILINE):
         if name != "help":
             yield from options(binary, (*command, name))
+
+
+def version(binary: Path) -> tuple[int, int]:
+    major, minor = re.search(r"(\d+)\.(\d+)", subprocess.check_output([binary, "--version"], text=True)).groups()
+    return int(major), int(minor)
 
 
 def plan(binary, home, certificates, is_first):
@@ -345,6 +354,48 @@ def store_holds_of_level_4(node: Node, prefix: str) -> Requests:
     ]
 
 
+def add_job(node: Node, key: str, name: str) -> bool:
+    """Returns whether there was room for the record."""
+    status, answer = ask_with(node, bearer(key), DECLARE, NIGHTLY | {"name": name})
+    require(status in (200, 429), answer)
+    return status == 200
+
+
+def add_sequence(node: Node, key: str, name: str) -> bool:
+    """Returns whether there was room for the sequence number."""
+    status, answer = ask_with(node, bearer(key), ACQUIRE, {"name": name, "sequence": 7})
+    require(status in (200, 429), answer)
+    if status == 200:
+        release(node, answer)
+    return status == 200
+
+
+def store_own_records(node: Node, key: str, prefix: str) -> None:
+    """Job records and sequence numbers. Only level 5 stores who made a job's record if the API key has no limit."""
+    for add, number in product((add_job, add_sequence), (1, 2)):
+        require(add(node, key, f"{prefix}{number}"), f"no room for {prefix}{number}")
+
+
+def fill_limits(node: Node, key: str, prefix: str) -> None:
+    """Adds job records and sequence numbers until the API key may have no more."""
+    for add in add_job, add_sequence:
+        added = [add(node, key, f"{prefix}{number}") for number in range(RECORDS_MAX)]
+        require(added[0] and not added[-1], f"{add.__name__} for {prefix} gave {added}")
+
+
+def calls_of_team(node: Node, key: str) -> list[Json]:
+    """Lists that the API key sees in part, and refusals. It would have room if one of its records lost its maker."""
+    lists = "jobs", "locks/list?has=sequence", "locks/history?prefix=", "locks/waiting"
+    requests: Requests = [(f"/v1/{what}", None) for what in lists]
+    requests += [(DECLARE, NIGHTLY | {"name": "team/new"}), (ACQUIRE, {"name": "team/new", "sequence": 7})]
+    calls = []
+    for path, body in requests:
+        status, answer = ask_with(node, bearer(key), path, body)
+        require(status == 429 if body else answer["filtered"], f"{path}: {answer}")
+        calls.append({"path": path, "body": body, "key": key, "status": status, "answer": answer})
+    return calls
+
+
 def waits_in_history(node: Node) -> dict[str, int]:
     """The wait of the last holder of each lock that was waited for."""
     holds = node.ok("/v1/locks/history?prefix=level-4/&contains=waited")["holds"]
@@ -372,6 +423,9 @@ def record(binary, out, home):
     *nodes, removed = plan(binary, home, None if is_first else Certificates(binary, home / "certs"), is_first)
     first, has_level_2, has_level_3 = nodes[0], "job --help" in lines, "job pause --help" in lines
     has_level_4 = "pause --help" in lines
+    has_level_5 = version(binary) >= (0, 5)
+    for node in nodes:
+        node.options += [f"--jobs-max={RECORDS_MAX}"] * has_level_5
     first.options += ["--redis-listen=127.0.0.1:0"] * has_level_2
     start(nodes)
     start([removed])
@@ -380,6 +434,9 @@ def record(binary, out, home):
     key = None if is_first else first.output(binary, "key", "new", "operator", "--allow", "admin:*").strip()
     # Before the first lasting hold, so that the log is deleted and only the snapshot has these.
     of_level_4 = store_level_4(first, "level-4/snapshot/") + store_timed_pause(first) if has_level_4 else []
+    if has_level_5:
+        team_key = first.output(binary, "key", "new", "team", "--allow", "acquire:team/*").strip()
+        store_own_records(first, team_key, "team/snapshot/")
     # Before the snapshot, so that it has the records of the jobs.
     commands = store_redis_lock(first, key) if has_level_2 else []
     of_level_2 = store_terms(first) + store_jobs(first) + store_state_lock(first) if has_level_2 else []
@@ -401,6 +458,12 @@ def record(binary, out, home):
     if has_level_4:
         facts["level"] = first.ok("/v1/admin/upgrade")["level"]
         requests += of_level_4 + store_level_4(first, "level-4/log/") + store_holds_of_level_4(first, "level-4/held/")
+    if has_level_5:
+        store_own_records(first, team_key, "team/log/")
+        # The operator fills the limits, and the team takes its share of their reserves.
+        fill_limits(first, key, "filler/")
+        fill_limits(first, team_key, "team/reserve/")
+        facts["newcomer_key"] = first.output(binary, "key", "new", "newcomer", "--allow", "acquire:newcomer/*").strip()
     if not is_first:
         requests += store_cooldown_and_done(first)
         (home / "locks").mkdir()
@@ -432,6 +495,8 @@ def record(binary, out, home):
         | dict(zip(("status", "answer"), lasting_response(first, request), strict=True))
         for request in requests
     ]
+    if has_level_5:
+        facts["calls"] += calls_of_team(first, team_key)
     facts["redis"] = [{"command": command, "reply": ask_redis(first, key, *command)} for command in commands]
     if has_level_4:
         facts["waits"] = waits_in_history(first)
