@@ -35,20 +35,22 @@ var execFences = sync.OnceValue(func() (fences []uint64) {
 	return fences
 })
 
-// holdsOf lists the holds from whose contexts ctx descends. One outside a block is a guess, since it may have been handed on.
+// holdsOf lists the holds from whose contexts ctx descends. Each is a guess: a lock may have been handed on, and a block
+// may give its context to a goroutine that it doesn't wait for.
 func holdsOf(ctx context.Context) callerHolds {
-	known := slices.Clone(execFences())
+	known := execFences()
 	var guessed []uint64
+	var guards int64
 	for h := innermostHold(ctx); h != nil; h = h.outer {
-		switch {
-		case !h.isHeld():
-		case h.isBlock:
-			known = append(known, h.fence)
-		default:
-			guessed = append(guessed, h.fence)
+		if !h.isHeld() {
+			continue
+		}
+		guessed = append(guessed, h.fence)
+		if !h.isBlock {
+			guards++
 		}
 	}
-	mayHaveMore := hasAskedForBareToken.Load() || processGuards.Load() > int64(len(guessed))
+	mayHaveMore := hasAskedForBareToken.Load() || processGuards.Load() > guards
 	var listed []uint64
 	var items []string
 	for i, fence := range slices.Concat(known, guessed) {

@@ -1,6 +1,7 @@
 // The header `lockstead-holds` of a waiting acquire, from which the leader tells
 // who blocks whom. Only a `withLock` has an async context, so no other hold can
-// be traced to a caller.
+// be traced to a caller. Even that is a guess: work that the block starts and
+// doesn't await inherits the context too.
 
 "use strict";
 
@@ -26,8 +27,10 @@ let hasAskedForBareToken = false;
 
 /** The value of the header for the running task. */
 function callerHolds() {
-  const own = leasesOfTask().map((lease) => String(lease.fence));
-  const fences = [...new Set([...execFences, ...own])];
+  const guesses = leasesOfTask()
+    .filter((lease) => !execFences.includes(String(lease.fence)))
+    .map((lease) => `${lease.fence}?`);
+  const fences = [...new Set([...execFences, ...guesses])];
   const items = fences.slice(0, FENCES_MAX);
   if (hasAskedForBareToken || guards.size > 0 || fences.length > FENCES_MAX) {
     items.push("?");

@@ -18,6 +18,8 @@ FENCES_MAX = 32
 SHARED = {"shared": True}
 
 needs_blocks = not_for("java", because="its only block is reentrantLock, which its own tests cover")
+# Work that a block starts inherits its context, even if the block doesn't wait for that work.
+GUESS_THEIR_BLOCKS = "go", "node"
 
 
 def last_list(link: Link) -> dict[str, str]:
@@ -39,7 +41,8 @@ def a_waiter_states_the_hold_of_its_block_until_that_ends(t: Setting) -> None:
     client = t.client(link.url)
     grants = note_the_next_grant(link)
     expect(client("nest", name=t.lock(), outer=SHARED, inner=SHARED | {"wait": 30}))
-    expect(last_list(link), holds=str(grants[0]["fence"]))
+    mark = "?" if t.language in GUESS_THEIR_BLOCKS else ""
+    expect(last_list(link), holds=f"{grants[0]['fence']}{mark}")
     expect(list_of_a_wait(t, link, client), holds="none")
 
 

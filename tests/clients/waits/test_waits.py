@@ -25,6 +25,7 @@ from typing import Any
 
 import pytest
 
+from tests.clients.conformance.holds import GUESS_THEIR_BLOCKS
 from tests.clients.conformance.hosts import CROWD, WAITERS_MAX
 from tests.clients.waits.services import Command, command_of, started
 from tests.support.cluster import Cluster
@@ -78,7 +79,7 @@ def run_traffic(cluster: Cluster, services: list[Driver]) -> tuple[list[list[Jso
     return chains, reports
 
 
-def check_traffic(cluster: Cluster, services: list[Driver]) -> str:
+def check_traffic(cluster: Cluster, services: list[Driver], *, is_certain: bool) -> str:
     chains, reports = run_traffic(cluster, services)
     # Each says that the holder of a lock, with this fencing token, has asked for another lock inside its block.
     truth = {
@@ -94,8 +95,9 @@ def check_traffic(cluster: Cluster, services: list[Driver]) -> str:
 
     false = [chain for chain in chains if not is_true(chain)]
     assert not false, f"{len(false)} of {len(chains)} chains are false, such as {false[0]}"
-    guessed = [chain for chain in chains if not all(link["certain"] for link in chain)]
-    assert not guessed, f"blocks leave nothing to guess, but {len(guessed)} chains do, such as {guessed[0]}"
+    # The first link needs no tie between a holder and a waiter.
+    mislabelled = [chain for chain in chains if any(link["certain"] != is_certain for link in chain[1:])]
+    assert not mislabelled, f"{len(mislabelled)} chains are not certain={is_certain}, such as {mislabelled[0]}"
     long_chains = sum(len(chain) > 1 for chain in chains)
     assert long_chains >= TRUE_CHAINS_MIN
     return f"{LOOKS} looks showed {long_chains} true chains of several links, and no false one"
@@ -119,10 +121,10 @@ def plant_deadlocks(cluster: Cluster, one: Driver, other: Driver) -> set[frozens
     return {frozenset([f"{kind}/a", f"{kind}/b"]) for kind in pairs}
 
 
-def seconds_until_named(cluster: Cluster, planted: set[frozenset[str]]) -> float:
+def seconds_until_named(cluster: Cluster, planted: set[frozenset[str]], *, is_certain: bool) -> float:
     def are_named() -> bool:
         cycles = [[link for link in lock["chain"] if link["possible_deadlock"]] for lock in look(cluster)]
-        assert all(link["certain"] for links in cycles for link in links), cycles
+        assert all(link["certain"] == is_certain for links in cycles for link in links), cycles
         named = {frozenset(link["name"] for link in links) for links in cycles if links}
         assert named <= planted
         return named == planted
@@ -132,18 +134,18 @@ def seconds_until_named(cluster: Cluster, planted: set[frozenset[str]]) -> float
     return time.monotonic() - begun
 
 
-def check(program: Path, command: Command, folder: Path) -> str:
+def check(program: Path, command: Command, folder: Path, *, is_certain: bool) -> str:
     """Returns the figures. The deadlocks should be named within 10 s, but a busy machine must not fail the test."""
     with (
         Cluster(3, program, folder / "nodes") as cluster,
         started(command, cluster.endpoints) as one,
         started(command, cluster.endpoints) as other,
     ):
-        traffic = check_traffic(cluster, [one, other])
+        traffic = check_traffic(cluster, [one, other], is_certain=is_certain)
         planted = plant_deadlocks(cluster, one, other)
-        first = seconds_until_named(cluster, planted)
+        first = seconds_until_named(cluster, planted, is_certain=is_certain)
         cluster.leader().kill()
-        again = seconds_until_named(cluster, planted)
+        again = seconds_until_named(cluster, planted, is_certain=is_certain)
     return f"{traffic}. The deadlocks were named after {first:.1f} s, and {again:.1f} s after the leader was killed."
 
 
@@ -160,7 +162,9 @@ def outcomes(
             folder = tmp_path_factory.mktemp(language)
             # The test of that language reports what is missing.
             with suppress(Missing):
-                checks[language] = threads.submit(check, program, command_of(language, folder), folder)
+                command = command_of(language, folder)
+                is_certain = language not in GUESS_THEIR_BLOCKS
+                checks[language] = threads.submit(check, program, command, folder, is_certain=is_certain)
         yield checks
         threads.shutdown(cancel_futures=True)
 
