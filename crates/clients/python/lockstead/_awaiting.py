@@ -104,11 +104,12 @@ class AsyncLock(Guard):
             raise
 
     async def __aenter__(self) -> AsyncLock:
-        self._hold.refuse_reuse()
-        self._listing.enter(sys._getframe().f_back)
+        self._begin_block(sys._getframe().f_back)
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        if self._open_blocks > 1:
+            return self._end_inner_block(error)
         with self._end_of_block(error) as ending:
             await self._finish(ending)
 
@@ -133,7 +134,7 @@ class Taking(Coroutine[Any, Any, AsyncLock]):
 
     async def __aenter__(self) -> AsyncLock:
         self._lock = await self._taking
-        self._lock._listing.enter(sys._getframe().f_back)
+        self._lock._begin_block(sys._getframe().f_back)
         return self._lock
 
     async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:

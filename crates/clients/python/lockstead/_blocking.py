@@ -3,7 +3,7 @@
 A signal handler may raise between any two instructions. These cover the life of a `with` statement without a gap:
 1. Until the guard is returned, `take` undoes the acquire.
 2. Until `__enter__` has run, only the statement has the guard. If that drops it, the lock is released.
-3. Until the lock is given up, only the statement has the bound `__exit__`. If it drops that, the lock is released.
+3. Until the lock is given up, only the open statements have the bound `__exit__`. If all drop it, it is released.
 4. After that, `_finish` hands its work to the background.
 """
 
@@ -22,8 +22,9 @@ from . import _green, _inputs
 from ._bell import Bell
 from ._calls import Calls
 from ._guard import Guard, release_orphan
-from ._hold import Ending
+from ._hold import Ending, Hold
 from ._inputs import Duration, Terms
+from ._interrupts import is_entering_with
 from ._registry import Claim
 from ._steps import NAP_MAX, Wait, checked, now, pause, run
 from .errors import Error
@@ -52,7 +53,7 @@ def take_token(calls: Calls, terms: Terms) -> str:
 
 
 class _WatchedExit:
-    """A method that is bound anew at each lookup, and leaves a weak reference to that in the guard."""
+    """A method whose bound form is shared by the `with` statements of a thread. The guard refers to that weakly."""
 
     def __init__(self, method: Callable[..., None]) -> None:
         self._method = method
@@ -60,8 +61,8 @@ class _WatchedExit:
     def __get__(self, lock: Lock | None, _owner: object = None) -> Callable[..., Any]:
         if lock is None:
             return self._method
-        bound = functools.partial(self._method, lock)
-        lock._bound_exit = weakref.ref(bound)
+        bound = lock._bound_exit() or functools.partial(self._method, lock)
+        lock._bound_exits[_green.thread_mark()] = weakref.ref(bound)
         return bound
 
 
@@ -74,7 +75,11 @@ class Lock(Guard):
     `period` is the time at which the period of this run began.
     """
 
-    _bound_exit: Callable[[], object] | None = None
+    def __init__(self, calls: Calls, hold: Hold, keep: float, *, is_for_block: bool) -> None:
+        super().__init__(calls, hold, keep, is_for_block=is_for_block)
+        # Each thread has its own, so that a refused entry can't release the lock under the thread that has entered.
+        self._bound_exits: dict[object, weakref.ref[Callable[..., None]]] = {}
+        self._kept_exit: object = None
 
     def wait_until_lost(self, timeout: Duration | None = math.inf) -> bool:
         """Waits until the lock is lost or released, at most `timeout` seconds. Returns whether it is lost."""
@@ -155,15 +160,24 @@ class Lock(Guard):
             run(self._end_in_background(ending))
             raise
 
+    def _bound_exit(self) -> Callable[..., None] | None:
+        reference = self._bound_exits.get(_green.thread_mark())
+        return reference() if reference else None
+
     def __enter__(self) -> Lock:
-        self._hold.refuse_reuse()
+        frame = sys._getframe().f_back
+        self._begin_block(frame)
         # A `with` statement has looked up `__exit__` just now, and keeps it until its end.
-        if bound := self._bound_exit and self._bound_exit():
+        bound = self._bound_exit()
+        if bound and self._open_blocks == 1:
             self._hold.alarms.append(weakref.ref(bound, functools.partial(release_orphan, self._calls, self._hold)))
-        self._listing.enter(sys._getframe().f_back)
+        elif not (frame and is_entering_with(frame)):
+            self._kept_exit = bound  # An `ExitStack` doesn't keep it, and may outlast the statement.
         return self
 
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        if self._open_blocks > 1:
+            return self._end_inner_block(error)
         with self._end_of_block(error) as ending:
             self._finish(ending)
 

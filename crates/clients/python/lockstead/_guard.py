@@ -9,6 +9,7 @@ import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
+from types import FrameType
 from typing import Literal
 
 from . import _inputs, _log, _registry
@@ -17,6 +18,7 @@ from ._calls import Calls
 from ._hold import Ending, Hold, LostReason
 from ._interrupts import is_success
 from ._steps import Steps, run
+from ._taker import Taker
 from .errors import Error, NotHolder, Unavailable
 
 
@@ -32,6 +34,9 @@ class Guard:
         self._calls = calls
         self._hold = hold
         self._listing = Listing(hold, is_for_block=is_for_block)
+        # The only caller that may be in `with` blocks on this guard. It is a dict because `setdefault` is atomic.
+        self._entrant: dict[None, Taker] = {}
+        self._open_blocks = 0
         self._after_success = Ending(keep, "done" if hold.is_scheduled else None)
         # A callback instead of `__del__`, so that none runs after a release: it would swallow a KeyboardInterrupt.
         alarm = release_orphan if is_for_block else _warn_of_orphan
@@ -57,6 +62,25 @@ class Guard:
         """
         self._hold.valid_for()
         return self._hold.lost_reason or ("not_holder" if self._hold.is_left_to_parent else None)
+
+    def _begin_block(self, frame: FrameType | None) -> None:
+        """`frame` is the one that has called `__enter__`, or awaits `__aenter__`."""
+        self._hold.refuse_reuse()
+        caller = Taker(blocks=self._hold.taker.blocks)
+        if not self._entrant.setdefault(None, caller).is_same(caller):
+            raise NotHolder(
+                f"the lock {self.name!r} is in a `with` block of another thread, task or greenlet: "
+                "each of them must take it with its own `lock()`"
+            )
+        self._open_blocks += 1
+        if self._open_blocks == 1:
+            self._listing.enter(frame)
+
+    def _end_inner_block(self, error: BaseException | None) -> None:
+        """The lock stays held, and the outermost block decides the result of a job."""
+        self._open_blocks -= 1
+        if error is None and not self._hold.is_given_up and not self.held:
+            raise self._hold.error()
 
     def _keeping(self, seconds: object) -> Ending:
         if self._hold.is_scheduled:
@@ -94,7 +118,7 @@ class Guard:
 
     @contextmanager
     def _end_of_block(self, error: BaseException | None) -> Iterator[Ending]:
-        """Says how to end the hold after a `with` block. `sys.exit()` in there is a success."""
+        """Says how to end the hold after its outermost `with` block. `sys.exit()` in there is a success."""
         if error is None and self._hold.is_left_to_parent:
             # To raise would break a program that forks in the block on purpose, while the parent holds the lock for both.
             _log.warning("this forked process has run a `with` block without the lock %r: its parent has it", self.name)

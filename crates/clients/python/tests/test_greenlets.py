@@ -189,3 +189,15 @@ def test_the_calls_of_greenlets_end_in_a_forked_child_and_leave_its_files_alone(
         print(*(result() for result in outcomes))
     """
     assert run("import socket\n" + textwrap.dedent(code)) == "forked forked\nTrue\nreturned returned"
+
+
+def test_a_guard_lets_its_own_greenlet_in_again_but_no_other(run):
+    code = """
+        def enter():
+            try:
+                with lock: return "entered"
+            except lockstead.NotHolder: return "refused"
+        with client.lock(name) as lock:
+            print(enter(), spawn(enter)(), lock.held)
+    """
+    assert run(code) == "entered refused True"

@@ -1,0 +1,156 @@
+"""One guard in several `with` blocks. test_greenlets.py has the case of greenlets."""
+
+import asyncio
+import contextlib
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from support import PATIENCE, eventually, output
+
+import lockstead
+
+JOB = {"schedule": "0 3 1 1 *", "zone": "UTC"}
+
+
+def enter(lock):
+    with lock:
+        pass
+
+
+def test_only_the_outermost_block_releases(client, name):
+    with client.lock(name) as lock:
+        for _ in range(2):
+            with lock:
+                enter(lock)
+            assert lock.held
+    assert client.get(name) is None
+
+
+def test_only_the_outermost_block_of_a_task_releases(client, name):
+    async def main():
+        async with lockstead.AsyncClient().lock(name) as lock:
+            async with lock:
+                pass
+            assert lock.held
+
+    asyncio.run(main())
+    assert client.get(name) is None
+
+
+def test_the_success_of_an_inner_block_is_not_that_of_the_job(client, name):
+    with contextlib.suppress(KeyError), client.lock(name, **JOB) as lock:
+        enter(lock)
+        raise KeyError
+    assert not client.job(name).get("last_success")
+
+
+def test_the_failure_of_an_inner_block_is_not_that_of_the_job(client, name):
+    with client.lock(name, **JOB) as lock, pytest.raises(KeyError), lock:
+        raise KeyError
+    assert client.job(name)["last_success"]["fence"] == lock.fence
+
+
+def test_each_block_reports_a_loss(client, name):
+    def lose_it(lock):
+        client.release(name, lock.token)
+        with pytest.raises(lockstead.NotHolder, match="was lost"):
+            enter(lock)
+
+    with pytest.raises(lockstead.NotHolder, match="was lost"), client.lock(name) as lock:
+        lose_it(lock)
+
+
+def test_another_thread_is_refused_and_ends_nothing(client, name):
+    with client.lock(name) as lock, ThreadPoolExecutor() as pool:
+        with pytest.raises(lockstead.NotHolder, match="another thread"):
+            pool.submit(enter, lock).result(PATIENCE)
+        assert lock.held
+    assert client.get(name) is None
+
+
+def test_a_thread_that_comes_second_by_a_hair_ends_nothing(client, name):
+    """It looks up `__exit__` after the first thread has done so, but before that has entered."""
+    lock = client.lock(name)
+    exits = []
+
+    def overtake(frame, event, _):
+        if event == "call" and frame.f_code.co_name == "__enter__":
+            sys.setprofile(None)
+            exits.append(pool.submit(getattr, lock, "__exit__").result(PATIENCE))
+
+    with ThreadPoolExecutor() as pool:
+        sys.setprofile(overtake)
+        with lock:
+            exits.pop()
+            assert lock.held
+
+
+def test_of_five_tasks_one_gets_into_a_guard(name):
+    async def work(lock):
+        async with lock:
+            await asyncio.sleep(0)
+            return lock.held
+
+    async def main():
+        lock = await lockstead.AsyncClient().lock(name)
+        return await asyncio.gather(*(work(lock) for _ in range(5)), return_exceptions=True)
+
+    first, *others = asyncio.run(main())
+    assert first is True
+    assert [type(outcome) for outcome in others] == [lockstead.NotHolder] * 4
+
+
+def test_a_block_may_begin_and_end_in_other_threads_than_the_one_that_took_the_lock(client, name):
+    lock = client.lock(name)
+    with ThreadPoolExecutor() as pool:
+        pool.submit(lock.__enter__).result(PATIENCE)
+    lock.__exit__(None, None, None)
+    assert client.get(name) is None
+
+
+def test_a_generator_may_outlast_the_block_in_which_it_entered(client, name):
+    def rows(lock):
+        with lock:
+            yield
+
+    with client.lock(name) as lock:
+        reader = rows(lock)
+        next(reader)
+    assert lock.held
+    assert list(reader) == []
+    assert client.get(name) is None
+
+
+def test_an_exit_stack_may_outlast_the_block_in_which_it_entered(client, name):
+    with contextlib.ExitStack() as stack:
+        with client.lock(name) as lock:
+            stack.enter_context(lock)
+        assert lock.held
+    assert client.get(name) is None
+
+
+def test_wherever_a_handler_raises_in_an_inner_block_the_outer_one_keeps_the_lock_and_releases_it(client, name):
+    code = """
+        def strike(frame, event, _):
+            global steps_left
+            if event in ("call", "c_return") and frame.f_globals["__name__"].startswith("lockstead"):
+                steps_left -= 1
+                if steps_left == 0: raise KeyboardInterrupt
+        guards, steps_left = [], 0
+        sys.unraisablehook = lambda _: None
+        while steps_left == 0:
+            with client.lock(name, ttl=3600, wait=60) as lock:
+                guards.append(lock)
+                steps_left = len(guards)
+                try:
+                    sys.setprofile(strike)
+                    with lock: pass
+                except KeyboardInterrupt:
+                    pass
+                sys.setprofile(None)
+                assert lock.held
+        print(len(guards) > 1)
+    """
+    assert output(code, name) == "True"
+    eventually(lambda: client.get(name) is None)
