@@ -118,7 +118,8 @@ class Hold:
         if self.lost_reason is None:
             self._node_message, self.lost_reason = node_message, reason
             self._ended()
-            _log.warning("%s", self._loss())
+            with _log.deferred():  # This may be the thread that is about to stop the work.
+                _log.warning("%s", self._loss())
 
     def give_up(self) -> None:
         """Ends the renewals."""
@@ -126,7 +127,7 @@ class Hold:
         self._ended()
 
     def refuse_reuse(self) -> None:
-        """A second `with` block on one guard would run without the lock, and record nothing."""
+        """A `with` block on a guard that has ended would run without the lock, and record nothing."""
         if self._is_given_up:
             raise NotHolder(f"the lock {self.name!r} has ended: take it again with `lock()` for each `with` block")
         if self.is_inherited:

@@ -1,7 +1,8 @@
 """The logger `lockstead`.
 
-Under gevent and eventlet, the locks and sockets of log handlers belong to greenlets. A real thread that used them could
-hang, so it leaves its messages to a greenlet.
+A handler may block, as on a full pipe. So renewals and losses only queue their messages, and a writer logs them. That is a
+thread, but under gevent and eventlet it is a greenlet: the locks and sockets of handlers then belong to greenlets, and a
+real thread that used them could hang.
 """
 
 from __future__ import annotations
@@ -10,17 +11,23 @@ import _thread
 import atexit
 import functools
 import logging
+import math
 import os
 import sys
+import time
 import weakref
-from collections import deque
-from collections.abc import Callable
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 from . import _green
-from ._interrupts import is_from_handler
+from ._interrupts import is_from_handler, start_thread
 
 RELAY_POLL = 0.1
-UNSENT_MAX = 1000
+# How long the exit waits for queued messages.
+EXIT_WAIT_MAX = 1.0
+EXIT_POLL = 0.01
+UNSENT_MAX = 10_000
 WARNED_MAX = 10_000
 
 _logger = logging.getLogger("lockstead")
@@ -30,6 +37,8 @@ _logger.addHandler(_silent)
 _local = _green.original(_thread, "_local")()
 # Each message has the process that wrote it, so that a forked child doesn't repeat it.
 _unsent: deque[tuple[int, Callable[[], None]]] = deque(maxlen=UNSENT_MAX)
+# The writer of each process holds its mutex. Nobody ever waits for it.
+_writing: defaultdict[int, _thread.LockType] = defaultdict(_green.original(_thread, "allocate_lock"))
 # The hashes of the messages of `warn_once`, each with the mark of the call that came first.
 _warned: dict[int, object] = {}
 
@@ -67,15 +76,31 @@ def warn_once(message: str) -> None:
         warn_aloud(message)
 
 
+@contextmanager
+def deferred() -> Iterator[None]:
+    """Within this block, the calling thread only queues its messages."""
+    before = getattr(_local, "defers", False)
+    try:
+        _local.defers = True
+        yield
+    finally:
+        _local.defers = before
+
+
 def relayed(work: Callable[[], None]) -> Callable[[], None]:
-    """Prepares work for a new thread. Under gevent or eventlet, a greenlet logs for it until the work is over."""
+    """Prepares work for a new thread, which only queues its messages.
+
+    That thread can't start a greenlet. So under gevent or eventlet, one looks for messages until the work is over.
+    """
     library = _green.library()
-    if library is None:
-        return work
 
     def run() -> None:
-        _local.is_relayed = True
+        _local.defers = True
+        _local.is_relayed = library is not None
         work()
+
+    if library is None:
+        return run
 
     # The reference ends with the thread, or at once if none can be started.
     pid, running = os.getpid(), weakref.ref(run)
@@ -90,10 +115,23 @@ def relayed(work: Callable[[], None]) -> Callable[[], None]:
 
 
 def _write(level: int, message: str, arguments: tuple[object, ...], error: BaseException | None = None) -> None:
-    if not hasattr(_local, "is_relayed"):
+    if not getattr(_local, "defers", False):
         _emit(level, message, arguments, error)
     elif level >= _logger.getEffectiveLevel():  # `isEnabledFor` takes a lock.
         _unsent.append((os.getpid(), functools.partial(_emit, level, message, arguments, error)))
+        if not getattr(_local, "is_relayed", False) and not _writing[os.getpid()].locked():
+            _start_writer()
+
+
+def _start_writer() -> None:
+    if library := _green.library():
+        sys.modules[library].spawn(_flush)
+        return
+    try:
+        start_thread("lockstead-log", _flush)
+    except RuntimeError as error:  # No thread can be started. The next message tries again, and so does the exit.
+        if is_from_handler(error):
+            raise
 
 
 def _emit(level: int, message: str, arguments: tuple[object, ...], error: BaseException | None) -> None:
@@ -105,12 +143,23 @@ def _emit(level: int, message: str, arguments: tuple[object, ...], error: BaseEx
             raise
 
 
-@atexit.register
-def _flush() -> None:
-    while True:
+def _flush(end: float = math.inf) -> None:
+    """Logs the queued messages, unless another writer is at work."""
+    writing = _writing[os.getpid()]
+    # The queue is read again after each release: a message that comes just before that starts no writer.
+    while _unsent and time.monotonic() < end and writing.acquire(blocking=False):
         try:
-            pid, write = _unsent.popleft()
-        except IndexError:
-            return
-        if pid == os.getpid():
-            write()
+            while _unsent and time.monotonic() < end:
+                pid, write = _unsent.popleft()
+                if pid == os.getpid():
+                    write()
+        finally:
+            writing.release()
+
+
+@atexit.register
+def _flush_at_exit() -> None:
+    end = time.monotonic() + EXIT_WAIT_MAX
+    while _writing[os.getpid()].locked() and time.monotonic() < end:
+        time.sleep(EXIT_POLL)
+    _flush(end)

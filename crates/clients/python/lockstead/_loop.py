@@ -13,6 +13,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import cast
 
+from . import _log
 from ._cluster import Cluster
 from ._forks import stop_in_child
 from ._hold import Hold
@@ -100,7 +101,8 @@ class LoopRenewer:
         found = ready(self._wait.sockets) if self._wait else set()
         self._wait = Wait(now() + NAP_MAX)  # In case a signal handler raises in the step.
         try:
-            self._wait = self._renewer.step(found)
+            with _log.deferred():
+                self._wait = self._renewer.step(found)
         finally:
             self._watch = self._wait and _Watch(self._loop, self._wait, self._step)
 

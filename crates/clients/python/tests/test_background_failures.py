@@ -1,12 +1,14 @@
-"""Renewals outlast a lack of memory, and a log handler that raises."""
+"""Renewals outlast a lack of memory, and a log handler that raises or hangs."""
 
+import asyncio
 import logging
 import threading
 
 import pytest
-from support import PATIENCE, eventually
+from support import PATIENCE, eventually, output, refusal
 from test_renewals import lasting
 
+import lockstead
 from lockstead import _batch, _log, _renewer, _renewer_thread
 
 
@@ -61,3 +63,62 @@ def test_a_log_handler_that_raises_does_not_hide_a_loss(client, name, monkeypatc
     monkeypatch.setattr(logging.getLogger("lockstead"), "handlers", [logging.Handler()])  # Its `emit` raises.
     lock._hold.deadline = 0
     assert lock.wait_until_lost(PATIENCE)
+
+
+@pytest.fixture
+def stalled_log(monkeypatch, caplog):
+    """A log handler that hangs until the test's end. It fails the test if it had to give up before."""
+    is_over = threading.Event()
+    outcomes = []
+    handler = logging.Handler()
+    handler.handle = lambda _: outcomes.append(is_over.wait(0 if outcomes else PATIENCE / 2))
+    caplog.set_level(logging.DEBUG, "lockstead")
+    monkeypatch.setattr(logging.getLogger("lockstead"), "handlers", [handler])
+    yield
+    assert not outcomes
+    is_over.set()
+    eventually(lambda: outcomes and not _log._unsent)
+
+
+def refuse_first_renewal(proxy):
+    def change(asked, said):
+        is_first = asked.path.endswith("renew") and len(proxy.bodies("renew")) == 1
+        return refusal(503, "no_leader") if is_first else said.whole()
+
+    return lasting(proxy, change)
+
+
+@pytest.mark.usefixtures("stalled_log")
+def test_renewals_go_on_while_the_log_is_stalled(proxy, name):
+    expect_renewal(refuse_first_renewal(proxy).lock(name, ttl=80))
+
+
+@pytest.mark.usefixtures("stalled_log")
+def test_the_renewals_of_an_event_loop_go_on_while_the_log_is_stalled(proxy, name):
+    async def main():
+        async with lockstead.AsyncClient(proxy.url, timeout=PATIENCE).lock(name, ttl=80) as lock:
+            await asyncio.to_thread(eventually, lambda: lock.valid_for > 60)
+
+    refuse_first_renewal(proxy)
+    asyncio.run(main())
+
+
+@pytest.mark.usefixtures("stalled_log")
+def test_a_stalled_log_does_not_hide_a_loss(client, name):
+    lock = client.lock(name, ttl=80)
+    lock._hold.deadline = 0
+    assert lock.wait_until_lost(PATIENCE)
+
+
+def test_a_loss_just_before_the_exit_is_logged(name):
+    code = """
+        import atexit, logging, threading
+        is_exiting = threading.Event()
+        atexit.register(is_exiting.set)
+        logging.basicConfig(format="%(message)s")
+        logging.getLogger("lockstead").addFilter(lambda _: is_exiting.wait(30))
+        lock = client.lock(name, ttl=80)
+        lock._hold.deadline = 0
+        lock.wait_until_lost()
+    """
+    assert "was lost" in output(code, name)
