@@ -120,3 +120,23 @@ def test_a_child_can_read_only_a_watch_that_its_parent_has_not_begun(name):
         print(next(begun).type)
     """
     assert run(code, name) == "state\nheld"
+
+
+def test_no_call_imports_a_module_whose_lock_a_child_could_inherit(name, tmp_path):
+    (tmp_path / "key").write_text("lsk_secret")
+    code = f"""
+        def fail(**options):
+            try: lockstead.Client(timeout=0.1, **options).get(name)
+            except lockstead.Unavailable: pass
+        async def main():
+            async with lockstead.AsyncClient().lock(name + "/async", wait=1): pass
+        with client.lock(name, schedule="0 3 * * *", wait=1), client.watch(name) as events:
+            next(events)
+            try: client.lock(name)
+            except lockstead.Held: pass
+        asyncio.run(main())
+        fail(endpoints="localhost:1")
+        fail(endpoints="https://127.0.0.1:1", key_file={str(tmp_path / "key")!r})
+        print(sorted(set(sys.modules) - imported))
+    """
+    assert output(code, name, first="import lockstead, signal, sys; imported = set(sys.modules)") == "[]"
