@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple, SupportsFloat, Union
 
+from . import _log
 from ._zone import Zone, host_zone
 
 Json = dict[str, Any]
@@ -129,7 +130,7 @@ def terms(
         names=(string("name", name), *further) if any_of is None else _pool(any_of),
         share=_share(shared, limit, permits),
         ttl_ms=ttl_ms(ttl),
-        wait=max(0.0, seconds("wait", wait)),
+        wait=_wait(wait),
         owner=None if owner is None else string("owner", owner),
         delay_ms=ms(_finite("delay", delay)),
         labels=_labels(labels or {}),
@@ -210,6 +211,12 @@ def seconds(option: str, value: object) -> float:
     if math.isnan(number):
         raise ValueError(f"{option} must be a number of seconds, not NaN")
     return number
+
+
+def _wait(wait: object) -> float:
+    if wait is True:
+        _log.warn_once("wait=True waits for only one second: give a number of seconds, or math.inf to wait for ever")
+    return max(0.0, seconds("wait", wait))
 
 
 def ttl_ms(ttl: object) -> int:

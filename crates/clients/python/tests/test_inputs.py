@@ -139,3 +139,8 @@ def test_taking_a_lock_can_be_a_task(client, name):
 def test_a_keep_that_is_over_already_releases_the_lock(client, name):
     client.lock(name).keep(-0.5)
     assert client.get(name) is None
+
+
+def test_a_wait_of_true_is_one_second_with_a_warning(client, name, caplog):
+    client.lock(name, wait=True).release()
+    assert "wait=True waits for only one second" in caplog.text
