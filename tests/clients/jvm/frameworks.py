@@ -13,5 +13,6 @@ class Frameworks(MavenProfile):
     POM = HERE / "pom.xml"
 
 
+KOTLIN = Frameworks("kotlin")
 PROVIDER_KIT = Frameworks("provider-kit")
 SPRING_BOOT = Frameworks("spring-boot")

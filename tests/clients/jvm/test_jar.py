@@ -1,11 +1,11 @@
-"""The Java client's jar in JVMs of its own: with a full heap, on the module path, redeployed, and under ShedLock's tests."""
+"""The Java client's jar in JVMs of its own: in trouble, in a shutdown, on the module path, and under ShedLock's tests."""
 
 import codecs
 import os
 
 import pytest
 
-from tests.clients.jvm.frameworks import HERE, JVM, PROVIDER_KIT
+from tests.clients.jvm.frameworks import HERE, JVM, KOTLIN, PROVIDER_KIT
 from tests.support.cluster import Cluster
 from tests.support.commands import run
 from tests.support.maven import build_client
@@ -36,7 +36,7 @@ def env(program, tmp_path_factory):
     with Cluster(1, program, folder / "cluster", speaks_tls=True) as cluster:
         ca = folder / "ca.pem"
         ca.write_bytes(codecs.BOM_UTF8 + cluster.certificates.ca.read_bytes().replace(b"\n", b"\r\n"))
-        key = cluster.certificates.new_key(cluster.endpoints, "jvm", "acquire:*")
+        key = cluster.certificates.new_key(cluster.endpoints, "jvm", "admin:*")
         yield {"LOCKSTEAD_ENDPOINTS": cluster.endpoints, "LOCKSTEAD_CA": str(ca), "LOCKSTEAD_KEY": key}
 
 
@@ -47,6 +47,16 @@ def compile_into(folder, *words):
 def test_after_a_full_heap_a_loss_is_reported_and_other_locks_are_renewed(jar, env, tmp_path):
     compile_into(tmp_path, "--class-path", jar, HERE / "FullHeap.java")
     run(*JVM, "-Xmx32m", "-XX:+UseG1GC", "--class-path", f"{jar}:{tmp_path}", "FullHeap", env=env)
+
+
+def test_a_stalled_log_holds_up_no_renewal_loss_or_exit(jar, env, tmp_path):
+    compile_into(tmp_path, "--class-path", jar, HERE / "StalledLog.java")
+    run(*JVM, "--class-path", f"{jar}:{tmp_path}", "StalledLog", env=env)
+
+
+def test_a_close_in_a_shutdown_reports_a_loss_but_keeps_the_locks_of_running_work(jar, env, tmp_path):
+    compile_into(tmp_path, "--class-path", jar, HERE / "Shutdown.java")
+    run(*JVM, "--class-path", f"{jar}:{tmp_path}", "Shutdown", env=env)
 
 
 def test_it_works_on_the_module_path_with_the_smallest_runtime(jar, env, tmp_path):
@@ -76,6 +86,18 @@ def test_the_recipe_for_junit_works(jar, program, tmp_path):
     source = tmp_path / "LossTest.java"
     source.write_text(page.split("```java")[1].split("```")[0])
     run_junit(source, jar, tmp_path, {"PATH": f"{program.parent}:{os.environ['PATH']}"})
+
+
+@pytest.mark.full
+@pytest.mark.needs(KOTLIN)
+def test_the_recipe_for_kotlin_serves_a_crowd_and_leaves_no_lock_after_a_cancel(jar, env, tmp_path):
+    page = (under_test().clients / "java/README.md").read_text()
+    source = tmp_path / "Coroutines.kt"
+    source.write_text((HERE / source.name).read_text() + page.split("```kotlin")[1].split("```")[0])
+    path = ":".join(map(str, [jar, *KOTLIN.folder.glob("*.jar")]))
+    compiler = "org.jetbrains.kotlin.cli.jvm.K2JVMCompiler", "-no-stdlib", "-no-reflect"
+    run(*JVM, "--class-path", path, *compiler, "-classpath", path, "-d", tmp_path, source)
+    run(*JVM, "--class-path", f"{path}:{tmp_path}", "CoroutinesKt", env=env)
 
 
 @pytest.mark.full

@@ -16,8 +16,8 @@ TUTORIAL = "docs/tutorial.md"
 EXTENSIONS = {"go": "go", "js": "mjs", "php": "php", "python": "py", "ruby": "rb", "rust": "rs"}
 # These blocks are searched for commands that take a lock.
 SHELL_TAGS = {"console", "ini", "sh", "text"}
-# The ones in Java are run by the client's own tests, or in tests/clients. Nothing runs the ones in C#.
-FOREIGN_TAGS = {"csharp", "java"}
+# The ones in Java and Kotlin are run by the client's own tests, or in tests/clients. Nothing runs the ones in C#.
+FOREIGN_TAGS = {"csharp", "java", "kotlin"}
 # Any other tag is an error: it may be another spelling of a language.
 DATA_TAGS = {"dockerfile", "gemfile", "haproxy", "json", "lua", "nginx", "sql", "toml", "yaml"}
 # The other files in the clients' folders of examples are classes.

@@ -43,7 +43,7 @@ final class Call {
   private long deadlineMs;
   private long pollLateMs;
   private long starvedAtMs = Long.MAX_VALUE;
-  private boolean outlastsClient;
+  private @Nullable Lease leaseToEnd;
   private boolean mayHaveTakenEffect;
   private boolean hasWarned;
 
@@ -77,7 +77,7 @@ final class Call {
   /** A call that ends a guard's lock. It goes on after the client's close, if that lock does. */
   static Call toEnd(Cluster cluster, Lease lease, long deadlineMs) {
     Call call = new Call(cluster, deadlineMs);
-    call.outlastsClient = lease.outlastsClient();
+    call.leaseToEnd = lease;
     return call;
   }
 
@@ -136,7 +136,7 @@ final class Call {
     long begunMs = Clock.nowMs();
     long nextCopyAtMs = 0;
     for (boolean isFirst = true; ; isFirst = false) {
-      if (!outlastsClient) {
+      if (leaseToEnd == null || !leaseToEnd.outlastsClient()) {
         cluster.checkOpen();
       }
       long nowMs = Clock.nowMs();

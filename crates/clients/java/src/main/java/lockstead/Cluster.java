@@ -38,6 +38,7 @@ final class Cluster {
   private volatile @Nullable Node lastAnswered;
   private volatile long roundTripMs;
   private volatile boolean isClosed;
+  private volatile boolean isClosedInShutdown;
 
   Cluster(List<Node> endpoints, Credentials credentials, long timeoutMs) {
     this.endpoints = endpoints;
@@ -201,6 +202,11 @@ final class Cluster {
     return isClosed;
   }
 
+  /** Whether the client was closed while the JVM was shutting down. */
+  boolean isClosedInShutdown() {
+    return isClosedInShutdown;
+  }
+
   void checkOpen() {
     if (isClosed()) {
       throw new IllegalStateException("the client is closed");
@@ -209,6 +215,7 @@ final class Cluster {
 
   /** Ends all calls, except those that outlast the client. */
   void close() {
+    isClosedInShutdown = Threads.isJvmShuttingDown();
     isClosed = true;
     transport.cancelAll();
   }

@@ -1,5 +1,7 @@
 package lockstead;
 
+import static java.lang.System.Logger.Level.WARNING;
+
 import java.lang.invoke.MethodHandles;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
@@ -8,6 +10,7 @@ import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
 import java.util.regex.Matcher;
@@ -29,10 +32,11 @@ final class Engine {
 
   private final AtomicLong allowedKeepMs = new AtomicLong(KEEP_MS_MIN);
 
-  /**
-   * The locks that outlast the client's close. Its threads and connections end with the last one.
-   */
+  /** The adapters' locks. After a close, the threads and connections end with the last one. */
   private final Set<Lease> lasting = ConcurrentHashMap.newKeySet();
+
+  /** How many guards have left the renewer, and are sending their last request. */
+  private final AtomicInteger endsUnderWay = new AtomicInteger();
 
   private final AtomicBoolean isShutDown = new AtomicBoolean();
 
@@ -74,7 +78,7 @@ final class Engine {
     Lease lease = null;
     try {
       Reply granted = new Acquisition(this, claim, owner).run();
-      lease = new Lease(claim, scope, new Grant(granted.body()), granted, cluster.threads);
+      lease = new Lease(claim, scope, new Grant(granted.body()), granted, cluster);
     } finally {
       owner.endAcquire(lease == null ? null : lease.grant, lease);
     }
@@ -97,15 +101,31 @@ final class Engine {
       CallerHolds.remove(lease);
     }
     renewer.add(lease);
-    if (lease.outlastsClient()) {
+    if (lease.isOfAdapter()) {
       lasting.add(lease);
       lease.onLost(loss -> forget(lease));
     }
     cluster.checkOpen(); // A close may have missed this lease.
   }
 
+  /** Stops the renewals. Returns false if that has happened before, or else needs a finishEnd. */
+  boolean beginEnd(Lease lease) {
+    endsUnderWay.incrementAndGet();
+    renewer.remove(lease);
+    boolean isFirst = lease.end();
+    if (!isFirst) {
+      endsUnderWay.decrementAndGet();
+    }
+    return isFirst;
+  }
+
+  void finishEnd(Lease lease) {
+    endsUnderWay.decrementAndGet();
+    forget(lease);
+  }
+
   /** Takes in that a lease needs no more requests. */
-  void forget(Lease lease) {
+  private void forget(Lease lease) {
     if (lasting.remove(lease) && cluster.isClosed()) {
       shutDownIfUnused();
     }
@@ -184,13 +204,13 @@ final class Engine {
   /** Releases a run of a job as done. It tries while the lock is valid. */
   void recordSuccess(Lease lease) {
     Grant grant = lease.grant;
-    Call call = new Call(cluster, lease.deadlineMs());
+    Call call = Call.toEnd(cluster, lease, lease.deadlineMs());
     try {
       Threads.uninterruptibly(() -> call.ask(Request.release(grant.name(), grant.token(), "done")))
           .orThrow();
     } catch (LocksteadException e) {
       // "Not the holder" proves nothing after a repeat. Only the job's record does.
-      if (!(call.mayHaveTakenEffect() && hasSucceeded(grant))) {
+      if (!(call.mayHaveTakenEffect() && hasSucceeded(lease))) {
         LostReason reason =
             e instanceof NotHolderException lost ? lost.reason() : LostReason.EXPIRED;
         throw new NotHolderException(
@@ -203,10 +223,11 @@ final class Engine {
     }
   }
 
-  private boolean hasSucceeded(Grant grant) {
+  private boolean hasSucceeded(Lease lease) {
+    Grant grant = lease.grant;
+    Call call = Call.toEnd(cluster, lease, Clock.nowMs() + cluster.timeoutMs);
     try {
-      Reply record =
-          Threads.uninterruptibly(() -> new Call(cluster).ask(Request.job(grant.name())));
+      Reply record = Threads.uninterruptibly(() -> call.ask(Request.job(grant.name())));
       return record.isSuccess()
           && record.body().object("last_success").number("fence") == grant.fence();
     } catch (UnavailableException e) {
@@ -216,28 +237,50 @@ final class Engine {
 
   void close() {
     cluster.close();
-    List<Lease> ending =
-        renewer.leases().stream()
-            .filter(lease -> !lease.outlastsClient() && lease.isHeld())
-            .toList();
-    ending.forEach(lease -> lease.lose(LostReason.EXPIRED, "its client was closed"));
-    if (!lasting.isEmpty()) {
-      List<String> names =
-          lasting.stream()
-              .limit(NAMES_SHOWN_MAX)
-              .map(lease -> Text.quote(lease.grant.name()))
-              .toList();
-      Log.warn(
-          "the client is closed, but renews the locks of running tasks until their unlock, such as "
-              + String.join(", ", names));
+    List<Lease> held = renewer.leases().stream().filter(Lease::isHeld).toList();
+    for (Lease lease : held) {
+      if (!lease.outlastsClient()) {
+        lease.lose(LostReason.EXPIRED, "its client was closed");
+      } else if (!lease.isOfAdapter()) {
+        lease.reportLoss(LostReason.EXPIRED, "its client was closed");
+      }
+    }
+    warnOfLocksThatOutlast(held);
+    if (isUsed()) {
       long giveUpAtMs = Clock.nowMs() + Threads.CLOSE_MS_MAX;
-      ending.forEach(lease -> lease.awaitCallbacks(giveUpAtMs));
+      held.forEach(lease -> lease.awaitCallbacks(giveUpAtMs));
     }
     shutDownIfUnused();
+    Log.flush();
+  }
+
+  private static void warnOfLocksThatOutlast(List<Lease> held) {
+    List<String> names =
+        held.stream()
+            .filter(Lease::outlastsClient)
+            .limit(NAMES_SHOWN_MAX)
+            .map(lease -> Text.quote(lease.grant.name()))
+            .toList();
+    if (!names.isEmpty()) {
+      Log.later(
+          WARNING,
+          "the client is closed, but renews the locks of running tasks until their unlock, such as "
+              + String.join(", ", names),
+          null);
+    }
+  }
+
+  /** Whether a lock still needs the threads and connections of the closed client. */
+  private boolean isUsed() {
+    if (!cluster.isClosedInShutdown()) {
+      return !lasting.isEmpty();
+    }
+    // A guard is counted before it leaves the renewer, so this order misses none.
+    return renewer.leases().stream().anyMatch(Lease::isHeld) || endsUnderWay.get() > 0;
   }
 
   private void shutDownIfUnused() {
-    if (lasting.isEmpty() && isShutDown.compareAndSet(false, true)) {
+    if (!isUsed() && isShutDown.compareAndSet(false, true)) {
       renewer.stop();
       cluster.shutDown();
     }

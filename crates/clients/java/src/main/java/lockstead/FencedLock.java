@@ -170,12 +170,13 @@ public final class FencedLock implements Lock {
       checkHeld(own).entries++;
       return true;
     }
+    Lease.Scope scope = candidate == null ? Lease.Scope.TAKER : Lease.Scope.CANDIDATE;
     long waitUntilMs = Clock.nowMs() + waitMs;
     while (true) {
       Duration wait = Duration.ofMillis(Math.max(waitUntilMs - Clock.nowMs(), 0));
       Guard guard;
       try {
-        guard = engine.lock(Claim.of(name, options.waitUpTo(wait)), Lease.Scope.TAKER);
+        guard = engine.lock(Claim.of(name, options.waitUpTo(wait)), scope);
       } catch (HeldException e) {
         return false;
       }
@@ -199,7 +200,7 @@ public final class FencedLock implements Lock {
   }
 
   private static Holding checkHeld(Holding holding) {
-    NotHolderException loss = holding.guard.loss();
+    NotHolderException loss = holding.guard.reportedLoss();
     if (loss != null) {
       throw loss;
     }

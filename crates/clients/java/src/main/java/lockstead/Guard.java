@@ -53,7 +53,7 @@ public final class Guard implements AutoCloseable {
 
   /** Whether the lock can be counted on right now. It asks no node. */
   public boolean isHeld() {
-    return lease.isHeld();
+    return lease.isHeld() && !lease.isReportedLost();
   }
 
   /** How long the lock can be counted on without another renewal. Zero if it is not held. */
@@ -63,7 +63,7 @@ public final class Guard implements AutoCloseable {
 
   /** Why the lock was lost, if that happened before the guard was ended. */
   public Optional<LostReason> lostReason() {
-    return Optional.ofNullable(lease.loss()).map(NotHolderException::reason);
+    return Optional.ofNullable(lease.reportedLoss()).map(NotHolderException::reason);
   }
 
   /**
@@ -116,7 +116,7 @@ public final class Guard implements AutoCloseable {
     try {
       engine.keep(lease, restMs);
     } finally {
-      engine.forget(lease);
+      engine.finishEnd(lease);
     }
   }
 
@@ -146,8 +146,8 @@ public final class Guard implements AutoCloseable {
     return "Guard[" + Text.quote(name()) + ", fence " + fence() + "]";
   }
 
-  @Nullable NotHolderException loss() {
-    return lease.loss();
+  @Nullable NotHolderException reportedLoss() {
+    return lease.reportedLoss();
   }
 
   private boolean isJob() {
@@ -155,8 +155,7 @@ public final class Guard implements AutoCloseable {
   }
 
   private boolean end() {
-    engine.renewer.remove(lease);
-    return lease.end();
+    return engine.beginEnd(lease);
   }
 
   private void endOnce() {
@@ -171,7 +170,7 @@ public final class Guard implements AutoCloseable {
     try {
       owner.end(lease, loss == null ? release : null);
     } finally {
-      engine.forget(lease);
+      engine.finishEnd(lease);
     }
     if (loss != null) {
       throw releaseLater(loss);

@@ -1,5 +1,7 @@
 package lockstead;
 
+import static java.lang.System.Logger.Level.WARNING;
+
 import java.lang.ref.WeakReference;
 import java.util.ArrayList;
 import java.util.List;
@@ -18,6 +20,8 @@ import org.jspecify.annotations.Nullable;
  *   <li>A loss is final, whatever a late renewal says.
  *   <li>The deadline is checked against the clock at each look, so no answer depends on a thread
  *       being on time.
+ *   <li>Every loss is reported. But a lease that was only reported lost, to stop its work, is still
+ *       held, renewed and released.
  * </ol>
  */
 final class Lease {
@@ -39,16 +43,20 @@ final class Lease {
   /** Why the last renewal has failed, for the message of a loss. */
   volatile String trouble = "";
 
-  private final Threads threads;
+  private final Cluster cluster;
+  private final boolean isOfElection;
   private final ReentrantLock lock = new ReentrantLock();
   private final List<Callback> callbacks = new ArrayList<>();
   private volatile long deadlineMs;
   private volatile @Nullable Loss loss;
+  private volatile @Nullable Loss reported;
   private volatile boolean isEnded;
 
   /** The threads that may end a lease. */
   enum Scope {
     TAKER,
+    /** The taker, which is a candidate in an election. */
+    CANDIDATE,
     ANY_THREAD
   }
 
@@ -61,11 +69,12 @@ final class Lease {
     }
   }
 
-  Lease(Claim claim, Scope scope, Grant grant, Reply granted, Threads threads) {
+  Lease(Claim claim, Scope scope, Grant grant, Reply granted, Cluster cluster) {
     this.claim = claim;
     this.grant = grant;
-    this.threads = threads;
-    endsWithTaker = scope == Scope.TAKER;
+    this.cluster = cluster;
+    endsWithTaker = scope != Scope.ANY_THREAD;
+    isOfElection = scope == Scope.CANDIDATE;
     // The grant's TTL may be the longer one of another guard with the same owner.
     ttlMs = Math.min(granted.body().number("ttl_ms"), claim.options().ttlMs());
     deadlineMs = granted.deadlineMs();
@@ -78,8 +87,14 @@ final class Lease {
     return nowMs + Math.min(ttlMs, deadlineMs - nowMs) / 4;
   }
 
-  boolean outlastsClient() {
+  /** Whether it is an adapter's lock for a task, which the client's close doesn't affect. */
+  boolean isOfAdapter() {
     return claim.options().outlastsClient();
+  }
+
+  /** Whether it is still renewed, and can be released, after the client's close. */
+  boolean outlastsClient() {
+    return isOfAdapter() || (cluster.isClosedInShutdown() && !isOfElection);
   }
 
   long deadlineMs() {
@@ -108,31 +123,62 @@ final class Lease {
   /** A new exception for the loss, with the caller's stack, or null. */
   @Nullable NotHolderException loss() {
     isHeld();
-    Loss known = loss;
+    return exceptionFor(loss);
+  }
+
+  /** The same for the loss that the user is told of. */
+  @Nullable NotHolderException reportedLoss() {
+    isHeld();
+    return exceptionFor(reported);
+  }
+
+  private static @Nullable NotHolderException exceptionFor(@Nullable Loss known) {
     return known == null ? null : new NotHolderException(known.reason(), known.message());
+  }
+
+  boolean isReportedLost() {
+    return reported != null;
   }
 
   /** Does nothing if the lease was lost or has ended already. */
   void lose(LostReason reason, String why) {
-    String message = "the lock " + Text.quote(grant.name()) + " was lost: " + why;
+    Loss found = lossFor(reason, why);
     lock.lock();
     try {
       if (isEnded || loss != null) {
         return;
       }
-      loss = new Loss(reason, message);
+      reported = Objects.requireNonNullElse(reported, found);
+      loss = found;
     } finally {
       lock.unlock();
     }
     CallerHolds.remove(this);
     startCallbacks();
-    Log.warn(message);
+    Log.later(WARNING, found.message(), null);
+  }
+
+  /** Tells the user of a loss, so that the work stops, but keeps the lock. */
+  void reportLoss(LostReason reason, String why) {
+    lock.lock();
+    try {
+      if (!isEnded && reported == null) {
+        reported = lossFor(reason, why);
+      }
+    } finally {
+      lock.unlock();
+    }
+    startCallbacks();
+  }
+
+  private Loss lossFor(LostReason reason, String why) {
+    return new Loss(reason, "the lock " + Text.quote(grant.name()) + " was lost: " + why);
   }
 
   void onLost(Consumer<? super NotHolderException> callback) {
     lock.lock();
     try {
-      if (loss == null) {
+      if (reported == null) {
         callbacks.add(new Callback(callback));
         return;
       }
@@ -147,11 +193,11 @@ final class Lease {
    * there may be no memory or no thread for them at first.
    */
   boolean startCallbacks() {
-    if (loss == null) {
+    if (reported == null) {
       return true;
     }
     try {
-      callbacks.forEach(this::tell); // Nothing is added once the loss is set.
+      callbacks.forEach(this::tell); // Nothing is added once a loss is reported.
       return callbacks.stream().allMatch(callback -> callback.isStarted().get());
     } catch (OutOfMemoryError e) {
       return false;
@@ -165,9 +211,9 @@ final class Lease {
     if (callback.isStarted().get()) {
       return;
     }
-    threads.run(
+    cluster.threads.run(
         () -> {
-          NotHolderException known = Objects.requireNonNull(loss());
+          NotHolderException known = Objects.requireNonNull(reportedLoss());
           if (!callback.isStarted().compareAndSet(false, true)) {
             return;
           }
@@ -184,7 +230,7 @@ final class Lease {
 
   /** Waits until the callbacks of a loss have returned. */
   void awaitCallbacks(long giveUpAtMs) {
-    if (loss == null) {
+    if (reported == null) {
       return;
     }
     for (Callback callback : callbacks) {

@@ -233,9 +233,13 @@ public final class LocksteadClient implements AutoCloseable {
    * <p>Close the guards first. One that is still open is lost, and its lock is left to expire,
    * because its work may still run. This waits for {@code onLost} callbacks for up to 5 s.
    *
-   * <p>Spring may close the client while its tasks still run. So a lock from the ShedLock provider
-   * or the lock registry is renewed until it is unlocked, unless it is that of an election. The
-   * threads then end with the last such lock.
+   * <p>A framework may close the client while its tasks still run. So while the JVM is shutting
+   * down, an open guard only reports a loss. Its lock is renewed until the guard is ended, which
+   * succeeds, or until the JVM exits.
+   *
+   * <p>A lock from the ShedLock provider or the lock registry reports no loss, and is renewed until
+   * it is unlocked, whenever the client is closed. The threads then end with the last such lock.
+   * The lock of an election is always lost.
    */
   @Override
   public void close() {

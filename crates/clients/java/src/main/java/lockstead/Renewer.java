@@ -325,7 +325,7 @@ final class Renewer {
   private void checkAbandoned(Lease lease) {
     if (lease.endsWithTaker && !lease.taker.isAlive()) {
       lease.lose(LostReason.EXPIRED, "its thread has ended without unlocking it");
-    } else if (lease.guard == null && cluster.isClosed()) {
+    } else if (lease.guard == null && cluster.isClosed() && !cluster.isClosedInShutdown()) {
       lease.lose(LostReason.EXPIRED, "its client was closed, and nothing can unlock it");
     } else if (lease.guard != null && lease.guard.refersTo(null) && lease.isHeld()) {
       lease.guard = null;

@@ -35,6 +35,12 @@ final class Threads {
     T run() throws InterruptedException;
   }
 
+  private static final class Own extends Thread {
+    Own(@Nullable ThreadGroup group, Runnable task, String name) {
+      super(group, task, name, 0, false);
+    }
+  }
+
   Threads() {
     timer.setRemoveOnCancelPolicy(true);
     timer.setExecuteExistingDelayedTasksAfterShutdownPolicy(false);
@@ -59,9 +65,26 @@ final class Threads {
     }
   }
 
+  /** Whether the calling thread is one that a client has made. */
+  static boolean isInOwnThread() {
+    return Thread.currentThread() instanceof Own;
+  }
+
+  /** The JVM has no direct way to ask, but it refuses any change of its hooks from then on. */
+  static boolean isJvmShuttingDown() {
+    try {
+      Runtime.getRuntime().removeShutdownHook(new Thread(() -> {}));
+      return false;
+    } catch (IllegalStateException e) {
+      return true;
+    } catch (SecurityException e) {
+      return false;
+    }
+  }
+
   Thread make(String role, Runnable task) {
     made.removeIf(thread -> thread.getState() == Thread.State.TERMINATED);
-    Thread thread = new Thread(group, task, "lockstead-" + role, 0, false);
+    Thread thread = new Own(group, task, "lockstead-" + role);
     thread.setDaemon(true);
     made.add(thread);
     return thread;

@@ -1,5 +1,8 @@
 package lockstead;
 
+import static java.lang.System.Logger.Level.DEBUG;
+import static java.lang.System.Logger.Level.WARNING;
+
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import javax.net.ssl.SSLContext;
@@ -53,7 +56,7 @@ final class Transport {
         ofRenewals = ofRenewals == null ? new Connections(tls, threads) : revived(ofRenewals);
         return ofRenewals;
       } catch (IllegalStateException | OutOfMemoryError e) {
-        Log.debug("renewals get no I/O thread of their own: " + e);
+        Log.later(DEBUG, "renewals get no I/O thread of their own: " + e, null);
       }
     }
     connections = revived(connections);
@@ -74,7 +77,7 @@ final class Transport {
       return old;
     }
     old.close();
-    Log.warn("the client's I/O thread has ended, and is started again", failure);
+    Log.later(WARNING, "the client's I/O thread has ended, and is started again", failure);
     return new Connections(tls, threads);
   }
 

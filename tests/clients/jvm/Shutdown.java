@@ -1,0 +1,67 @@
+import static java.util.concurrent.TimeUnit.SECONDS;
+
+import java.time.Duration;
+import java.time.ZoneId;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.locks.ReentrantLock;
+import lockstead.FencedLock;
+import lockstead.Guard;
+import lockstead.LockOptions;
+import lockstead.LocksteadClient;
+import lockstead.internal.AdapterAccess;
+
+/** Closes its client in a shutdown hook, and only then lets its work finish, as Spring does. */
+class Shutdown {
+  private static final LockOptions BRIEF = LockOptions.defaults().ttl(Duration.ofSeconds(5));
+
+  public static void main(String[] arguments) {
+    Runtime.getRuntime().addShutdownHook(new Thread(Shutdown::hook));
+  }
+
+  /** An exception in a hook would not change the exit code. */
+  private static void hook() {
+    try {
+      closeBeforeTheWorkEnds();
+    } catch (Throwable failure) {
+      failure.printStackTrace();
+      Runtime.getRuntime().halt(1);
+    }
+  }
+
+  private static void closeBeforeTheWorkEnds() throws InterruptedException {
+    var client = LocksteadClient.create();
+    Guard job = client.lock("shutdown/job", BRIEF.schedule("0 3 1 1 *").zone(ZoneId.of("UTC")));
+    CountDownLatch told = new CountDownLatch(1);
+    job.onLost(loss -> told.countDown());
+    FencedLock lock = client.reentrantLock("shutdown/lock", BRIEF);
+    lock.lock();
+    // This guard is never closed, and must not keep the JVM from exiting.
+    client.lock("shutdown/open", BRIEF);
+    AdapterAccess.get().candidate(client, "shutdown/leader", BRIEF, new ReentrantLock()).lock();
+
+    client.close();
+
+    Thread.interrupted(); // A leader is interrupted when it loses its lock.
+    expect(told.await(0, SECONDS), "onLost has run");
+    expect(!job.isHeld() && job.lostReason().isPresent(), "the guard reports a loss");
+    expect(!lock.isHeldByCurrentThread(), "the lock reports a loss");
+
+    var other = LocksteadClient.create();
+    // The election's lock was taken last. So once that has expired, the others have been renewed.
+    other.lock("shutdown/leader", BRIEF.waitUpTo(Duration.ofSeconds(60))).close();
+    for (String name : new String[] {"shutdown/job", "shutdown/lock", "shutdown/open"}) {
+      expect(!other.get(name).holders().isEmpty(), name + " is still held");
+    }
+
+    job.done();
+    lock.unlock();
+    expect(other.getJob("shutdown/job").orElseThrow().lastSuccess().isPresent(), "a success");
+    expect(other.get("shutdown/lock").holders().isEmpty(), "the lock is released");
+  }
+
+  private static void expect(boolean isTrue, String what) {
+    if (!isTrue) {
+      throw new AssertionError("expected: " + what);
+    }
+  }
+}
