@@ -27,6 +27,7 @@ type chores struct {
 type chore struct {
 	request
 	since time.Duration
+	ctx   context.Context // Close ends it.
 }
 
 func (all *chores) add(c *Client, r request) {
@@ -35,7 +36,7 @@ func (all *chores) add(c *Client, r request) {
 	if len(all.queue) >= choresMax {
 		return
 	}
-	all.queue = append(all.queue, chore{r, now()})
+	all.queue = append(all.queue, chore{r, now(), c.background.context()})
 	if all.workers < choresAtOnceMax {
 		all.workers++
 		go all.work(c)
@@ -46,7 +47,7 @@ func (all *chores) work(c *Client) {
 	for next := all.swap(nil); next != nil; next = all.swap(next) {
 		t := c.tries(next.request, budget{start: now(), timeout: choreTurn})
 		t.hasLock, t.mayCombine = true, true
-		if _, err := t.call(context.Background()); !errors.Is(err, ErrUnavailable) {
+		if _, err := t.call(next.ctx); !errors.Is(err, ErrUnavailable) {
 			next = nil
 		}
 	}

@@ -18,8 +18,8 @@ func TestChoresAreBounded(t *testing.T) {
 }
 
 func TestUnfinishedChoreWaitsForItsNextTurnUntilItIsTooOld(t *testing.T) {
-	all := &chores{workers: 1, queue: []chore{{request{path: "second"}, now()}}}
-	first := all.swap(all.swap(&chore{request{path: "first"}, now()}))
+	all := &chores{workers: 1, queue: []chore{{request: request{path: "second"}, since: now()}}}
+	first := all.swap(all.swap(&chore{request: request{path: "first"}, since: now()}))
 	if first == nil || first.path != "first" {
 		t.Fatal(first)
 	}

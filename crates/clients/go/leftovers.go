@@ -27,10 +27,11 @@ func (l *leftovers) cleanUp(within time.Duration) {
 		return
 	}
 	l.closeNeedless()
+	ctx := l.tries.client.background.context()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		l.run()
+		l.run(ctx)
 		l.releases.Wait()
 	}()
 	if isUrgent {
@@ -65,7 +66,7 @@ func (l *leftovers) closeNeedless() {
 	}
 }
 
-func (l *leftovers) run() {
+func (l *leftovers) run(ctx context.Context) {
 	// A copy may have left just before it was closed.
 	for len(l.tries.open) > 0 && !l.needsCancel() {
 		l.receive()
@@ -74,9 +75,9 @@ func (l *leftovers) run() {
 		return
 	}
 	c, cancel := l.tries.client, request{path: cancelPath, body: cancellation{&l.body, l.kept}, decode: decode[cancelled]}
-	_, err := l.hurried(cancel, true).call(context.Background())
+	_, err := l.hurried(cancel, true).call(ctx)
 	switch {
-	case err == nil:
+	case err == nil || ctx.Err() != nil:
 		l.tries.closeAll()
 		return
 	case errors.Is(err, ErrUnavailable):

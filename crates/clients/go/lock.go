@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"runtime"
 	"slices"
 	"sync/atomic"
@@ -136,8 +137,8 @@ func (c *Client) newHold(ctx context.Context, asked *acquisition, granted *grant
 // warnIfHeld runs when a Lock was garbage-collected. The renewals go on, since the program may count on them.
 func warnIfHeld(h *hold) {
 	if h.isHeld() {
-		go h.client.logger.Warn("a Lock was garbage-collected while it was held: it is renewed until the program ends, "+
-			"so call Release", "lock", h.name, "fence", h.fence)
+		h.client.logLater(slog.LevelWarn, "a Lock was garbage-collected while it was held: it is renewed until the program "+
+			"ends, so call Release", "lock", h.name, "fence", h.fence)
 	}
 }
 

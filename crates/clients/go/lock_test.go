@@ -3,11 +3,13 @@ package lockstead_test
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -85,4 +87,25 @@ func TestForgottenLockIsReportedAndStillRenewed(t *testing.T) {
 	})
 	before := table.count("renew")
 	eventually(t, "the lock is renewed", func() bool { return table.count("renew") > before })
+}
+
+func TestRenewalsGoOnWhileTheLogIsStalled(t *testing.T) {
+	t.Parallel()
+	unread, stalled := io.Pipe()
+	defer unread.Close()
+	logger := slog.New(slog.NewTextHandler(stalled, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	table := newCluster()
+	var hasFailed atomic.Bool
+	node := serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op == "renew" && !hasFailed.Swap(true) {
+			http.Error(w, "try again", http.StatusBadGateway)
+			return
+		}
+		table.answer(w, r)
+	})
+	lock := take(t, connect(t, node.URL, lockstead.Logger(logger)), "a", lockstead.Options{TTL: 8 * time.Second})
+	eventually(t, "the lock is renewed or lost", func() bool { return table.count("renew") > 0 || lock.LostReason() != "" })
+	if err := lock.Release(); err != nil {
+		t.Error(err)
+	}
 }

@@ -41,6 +41,8 @@ type Client struct {
 	ca           string // a PEM file, or empty if the system says which certificates to trust
 	keys         keys
 	logger       *slog.Logger
+	logQueue     logQueue
+	background   background
 	cluster      atomic.Value // the id of the cluster, a string, once it is known
 	longestKeep  atomic.Int64 // the longest keep that the cluster has accepted, a time.Duration
 	renewer      *renewer

@@ -88,6 +88,7 @@ func (all *nodes) learnLeader(header string) {
 	if all.leader != nil && all.leader.address == header {
 		return
 	}
+	before := all.leader
 	address, _, err := readAddress(header)
 	isNamed := func(n *node) bool { return n.address == address }
 	switch i := slices.IndexFunc(all.given, isNamed); {
@@ -100,6 +101,16 @@ func (all *nodes) learnLeader(header string) {
 		all.leader.isHint = true
 	default: // Nodes don't know whether a proxy before them speaks TLS: never go on without it.
 		all.leader = nil
+	}
+	if before != nil && before.isHint && before != all.leader { // Client.Close can't find a hint that was replaced.
+		before.closeIdle()
+	}
+}
+
+// closeIdle also closes the connections that become idle before the next request.
+func (all *nodes) closeIdle() {
+	for _, n := range all.ranked() {
+		n.closeIdle()
 	}
 }
 

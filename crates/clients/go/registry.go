@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -298,7 +299,7 @@ func (r *registry) tidy(t *tenure) *releaseInFlight {
 		defer r.endRelease(release)
 		err := last.release()
 		if err != nil && !errors.Is(err, ErrNotHolder) { // Its caller has returned, so only the logger can be told.
-			last.client.logger.Warn("a release failed, so the lock ends with its TTL", "lock", last.name, "error", err)
+			last.client.logLater(slog.LevelWarn, "a release failed, so the lock ends with its TTL", "lock", last.name, "error", err)
 		}
 	}()
 	return release

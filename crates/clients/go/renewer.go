@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 )
@@ -187,32 +188,19 @@ func (r *renewer) noteTrouble(h *hold, trouble string, isSerious bool) {
 	}
 	locks := r.deadlines.len
 	r.mu.Unlock()
-	if warns { // A handler may block.
-		go r.client.logger.Warn("renewals are failing", "lock", h.name, "locks_held", locks, "trouble", trouble)
+	if warns {
+		r.client.logLater(slog.LevelWarn, "renewals are failing", "lock", h.name, "locks_held", locks, "trouble", trouble)
 	}
 }
 
-// reportLosses tells the registry and the logger. That can't be done under the mutex: the one of the registry is never taken
-// after it, and a handler may block, or call this client.
+// reportLosses tells the registry. That can't be done under the mutex: the one of the registry is never taken after it.
 func (r *renewer) reportLosses() {
-	type loss struct {
-		hold    *hold
-		reason  LostReason
-		message string
-	}
-	var losses []loss
 	r.mu.Lock()
-	for _, h := range r.losses {
-		losses = append(losses, loss{h, h.lostReason, h.lostError.Message})
-	}
+	losses := r.losses
 	r.losses = nil
 	r.mu.Unlock()
-	for _, l := range losses {
-		processRegistry.forget(l.hold)
-	}
-	for _, l := range losses {
-		r.client.logger.Warn("a lock was lost", "lock", l.hold.name, "fence", l.hold.fence, "reason", string(l.reason),
-			"error", l.message)
+	for _, h := range losses {
+		processRegistry.forget(h)
 	}
 }
 
@@ -263,6 +251,8 @@ func (r *renewer) loseByRefusal(h *hold, err error) {
 
 func (r *renewer) loseWith(h *hold, reason LostReason, lost *Error) {
 	h.lostReason, h.lostError = reason, lost
+	r.client.logLater(slog.LevelWarn, "a lock was lost", "lock", h.name, "fence", h.fence, "reason", string(reason),
+		"error", lost.Message)
 	r.drop(h, h.lostError)
 	if r.losses = append(r.losses, h); len(r.losses) == 1 {
 		go r.reportLosses()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
 	"time"
@@ -72,7 +73,7 @@ func (r *renewer) renewTogether(b *renewalBatch) {
 	blame := func(h *hold, trouble string) {
 		b.node.avoid(started)
 		b.isBlamed = true
-		go r.client.logger.Debug("a batch of renewals was not decided", "node", b.node.address, "trouble", trouble)
+		r.client.logLater(slog.LevelDebug, "a batch of renewals was not decided", "node", b.node.address, "trouble", trouble)
 		r.noteTrouble(h, b.node.address+": "+trouble, now()-min(started, b.dueAt) >= b.patience)
 		r.verifyHint()
 	}
@@ -130,7 +131,7 @@ func (b *renewalBatch) read(whole *exchange) {
 func (r *renewer) verifyHint() {
 	ranked := r.client.nodes.ranked()
 	if last := ranked[len(ranked)-1]; last.isHint && !slices.ContainsFunc(ranked, (*node).seemsToWork) {
-		go r.client.isAlive(context.Background(), last, grace)
+		go r.client.isAlive(r.client.background.context(), last, grace)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -391,7 +392,12 @@ func (t *tries) noteTrouble(x *try, trouble *Error) {
 		v.patience = min(2*v.patience, grace)
 	}
 	path, _, _ := strings.Cut(x.path, "?")
-	t.client.logger.Debug("a try has decided nothing", "node", x.node.address, "path", path, "trouble", trouble.Message)
+	attributes := []any{"node", x.node.address, "path", path, "trouble", trouble.Message}
+	if t.hasLock {
+		t.client.logLater(slog.LevelDebug, "a try has decided nothing", attributes...)
+	} else {
+		t.client.logger.Debug("a try has decided nothing", attributes...)
+	}
 	if t.onTrouble != nil {
 		t.onTrouble(t.report())
 	}
