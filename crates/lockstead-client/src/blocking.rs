@@ -45,6 +45,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::calls::run_job::{JobError, JobRun};
 use crate::calls::watch::WatchEvent;
+use crate::host::log;
 use crate::tokens::own_holds::blocking_within_hold;
 use crate::tokens::standing::LostReason;
 use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, Unconfirmed};
@@ -78,6 +79,7 @@ impl Client {
     pub fn connect(endpoints: &str) -> io::Result<Self> {
         let client = crate::Client::connect(endpoints);
         let client = client.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+        log::flush_when_this_thread_ends(); // The runtime's thread never ends.
         Ok(Self { client, runtime: runtime()? })
     }
 

@@ -136,7 +136,8 @@
 //! runtime, so it never delays the program's exit.
 //!
 //! It logs through `tracing`: retries at the level debug, failing renewals and lost locks as warnings. These say why
-//! a lock was lost, if a node knows.
+//! a lock was lost, if a node knows. A thread of their own passes these events to the subscriber, so one that blocks holds
+//! up no renewal.
 //!
 //! # Invariants
 //!

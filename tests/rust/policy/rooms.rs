@@ -168,7 +168,7 @@ fn each_static_of_the_client_has_a_value_for_each_process() {
 /// Programs filter by the targets, which would otherwise change whenever a file moves.
 #[test]
 fn each_log_line_of_the_client_names_its_target() {
-    for (name, text) in files(CLIENT) {
+    for (name, text) in files(CLIENT).into_iter().filter(|(name, _)| name != "host/log.rs") {
         assert_eq!(text.matches("tracing::").count(), text.matches("target: \"lockstead_client::").count(), "{name}");
     }
 }

@@ -13,6 +13,7 @@ use crate::acquire::chores::{Chore, Chores};
 use crate::guards::keep::{KEEP_MIN, keep};
 use crate::guards::timetable::Place;
 use crate::host::clock::Moment;
+use crate::host::log;
 use crate::tokens::late_releases::Note;
 use crate::tokens::process::{Counted, RegisteredGuard};
 use crate::tokens::release::{release_as_done, release_run};
@@ -195,7 +196,8 @@ impl Hold {
                     router.set_last_failure(error.to_string());
                 }
                 if router.may_warn() {
-                    tracing::warn!(target: "lockstead_client::hold", "the lock {:?} can't be renewed: {error}", self.name);
+                    let message = format!("the lock {:?} can't be renewed: {error}", self.name);
+                    log::warn_later(move || tracing::warn!(target: "lockstead_client::hold", "{message}"));
                 }
                 return self.silence();
             }
@@ -234,7 +236,8 @@ impl Hold {
         };
         // The error has no room for the reason.
         if let Some(account) = self.standing().account().filter(|_| ended.is_err() && !was_explained) {
-            tracing::warn!(target: "lockstead_client::hold", "the lock {:?} was lost: {}", self.name, account.message);
+            let message = format!("the lock {:?} was lost: {}", self.name, account.message);
+            log::warn_later(move || tracing::warn!(target: "lockstead_client::hold", "{message}"));
         }
         ended
     }

@@ -21,6 +21,7 @@ use crate::guards::hold::{End, Hold};
 use crate::guards::renewals::Renewals;
 use crate::guards::timetable::{Entry, Timetable};
 use crate::host::clock::Moment;
+use crate::host::log;
 use crate::tokens::process::Counted;
 use crate::tokens::standing::CLOCK_INTERVAL;
 use crate::types::error::ReleaseError;
@@ -143,7 +144,8 @@ impl Queue {
             drop(state);
             let (reason, account) = (hold.standing().reason(), hold.standing().account());
             let why = account.map_or_else(|| reason.to_string(), |ended| ended.message.clone());
-            tracing::warn!(target: "lockstead_client::renewer", "the lock {:?} is lost: {why}", hold.name);
+            let message = format!("the lock {:?} is lost: {why}", hold.name);
+            log::warn_later(move || tracing::warn!(target: "lockstead_client::renewer", "{message}"));
             return;
         }
         let due_in = left.saturating_sub(hold.ttl * 3 / 4).max(pause);

@@ -5,6 +5,7 @@
 pub(crate) mod clock;
 pub(crate) mod connect;
 pub(crate) mod endpoint;
+pub(crate) mod log;
 pub(crate) mod platform;
 pub(crate) mod process;
 pub(crate) mod random;

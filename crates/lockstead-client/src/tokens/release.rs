@@ -6,6 +6,7 @@ use futures::future::BoxFuture;
 use hyper::StatusCode;
 use lockstead_api::{JobResult, NewerCode, RELEASE_PATH, ReleaseAnswer, ReleaseRequest, Secret};
 
+use crate::host::log;
 use crate::http::batch_reply::Kind;
 use crate::tries::json::{not_holder, plan, post, refused};
 use crate::tries::nodes::Nodes;
@@ -17,7 +18,8 @@ use crate::types::outcome::{ReleaseOutcome, Reply};
 /// Releases a grant that nobody will use.
 pub(crate) async fn release_unused(nodes: &Nodes, name: &str, token: Secret) {
     if let Err(error) = release_with(nodes, name, token, None).await {
-        tracing::debug!(target: "lockstead_client::client", "an unused grant of {name:?} expires by itself: {error}");
+        let message = format!("an unused grant of {name:?} expires by itself: {error}");
+        log::debug_later(move || tracing::debug!(target: "lockstead_client::client", "{message}"));
     }
 }
 

@@ -6,6 +6,7 @@ use lockstead_core::units::in_words;
 use tokio::time::Instant;
 
 use crate::host::endpoint::Endpoint;
+use crate::host::log;
 use crate::route::Router;
 use crate::types::error::CallError;
 use crate::types::request::unsigned_ms;
@@ -104,7 +105,8 @@ impl Failures {
     }
 
     fn set_last(&mut self, router: &Router, endpoint: &Endpoint, failure: Failure) {
-        tracing::debug!(target: "lockstead_client::failures", "{endpoint}: {}", failure.why());
+        let message = format!("{endpoint}: {}", failure.why());
+        log::debug_later(move || tracing::debug!(target: "lockstead_client::failures", "{message}"));
         match self.last.iter_mut().find(|(known, _)| known == endpoint) {
             Some((_, last)) => *last = failure,
             None => self.last.push((endpoint.clone(), failure)),
@@ -137,7 +139,8 @@ impl Failures {
         if !self.has_warned && self.since.is_some_and(|since| since.elapsed() >= WARN_AFTER) {
             self.has_warned = true;
             if router.may_warn() {
-                tracing::warn!(target: "lockstead_client::failures", "{}; still trying", self.last());
+                let message = format!("{}; still trying", self.last());
+                log::warn_later(move || tracing::warn!(target: "lockstead_client::failures", "{message}"));
             }
         }
     }

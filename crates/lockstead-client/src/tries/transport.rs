@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::host::endpoint::Endpoint;
+use crate::host::log;
 use crate::http::batch_reply::{BatchReply, Kind};
 use crate::http::exchange::{ANSWER_GRACE, Call, Connection, Exchange, Response, SendError, Sending, within};
 use crate::http::lanes::Lanes;
@@ -154,7 +155,8 @@ impl Transport<'_> {
                     router.hint_belongs_to(&hint, &cluster);
                 }
                 _ => {
-                    tracing::debug!(target: "lockstead_client::transport", "no node answers at the leader's address {hint}, so it is not used");
+                    let message = format!("no node answers at the leader's address {hint}, so it is not used");
+                    log::debug_later(move || tracing::debug!(target: "lockstead_client::transport", "{message}"));
                 }
             }
         });

@@ -2,7 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a helper that fails ends its test")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -206,5 +206,33 @@ async fn renewals_go_on_after_a_log_handler_has_panicked() {
         assert!(guards[0].is_held());
         advance(Duration::from_millis(1)).await;
     }
-    assert!(has_panicked.load(Ordering::Relaxed));
+    until(|| has_panicked.load(Ordering::Relaxed)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewals_go_on_while_a_log_handler_hangs() {
+    let _held = hold_time();
+    let unplug = Arc::default();
+    let first = node(&unplug, |_| error(503, "no_leader")).await;
+    let next = node(&unplug, |count| say(200, &renewed(count))).await;
+    let (_stalling, stalled) = mpsc::channel::<()>();
+    let stalled = Mutex::new(stalled);
+    let has_given_up = Arc::new(AtomicBool::new(false));
+    let told = Arc::clone(&has_given_up);
+    let hanging = move || {
+        if !told.load(Ordering::Relaxed) {
+            let _ended = stalled.lock().unwrap().recv_timeout(Duration::from_secs(20));
+            told.store(true, Ordering::Relaxed);
+        }
+        std::io::sink()
+    };
+    let handler = tracing_subscriber::fmt().with_env_filter("lockstead_client=debug").with_writer(hanging).finish();
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::default());
+    let _logging = tracing::subscriber::set_default(handler);
+    let guards = backlog(&client(&[&first.endpoint, &next.endpoint]), (&first, &unplug), 50).await;
+    while !are_renewed(&guards) {
+        assert!(guards[0].is_held());
+        advance(Duration::from_millis(1)).await;
+    }
+    assert!(!has_given_up.load(Ordering::Relaxed));
 }

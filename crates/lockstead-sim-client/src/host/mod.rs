@@ -9,6 +9,17 @@ pub(crate) mod process;
 #[path = "../../../lockstead-client/src/host/zone.rs"]
 pub(crate) mod zone;
 
+/// The simulator has one thread, and its log never blocks.
+pub(crate) mod log {
+    pub(crate) fn warn_later(log: impl FnOnce()) {
+        log();
+    }
+
+    pub(crate) fn debug_later(log: impl FnOnce()) {
+        log();
+    }
+}
+
 pub(crate) mod platform {
     use std::time::Duration;
 

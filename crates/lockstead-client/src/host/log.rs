@@ -1,0 +1,92 @@
+//! The queue for the log events of background tasks.
+//!
+//! A subscriber may block, as on a full pipe. That would stop a renewer, and the other tasks of its thread. So these
+//! events are logged by a thread that exists only while some wait.
+
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::Duration;
+
+use tracing::level_filters::LevelFilter;
+use tracing::{Dispatch, Level, Span, dispatcher};
+
+/// Further events are dropped while so many wait.
+const QUEUE_LEN_MAX: usize = 10_000;
+const FLUSH_TIME_MAX: Duration = Duration::from_secs(1);
+
+static QUEUE: Mutex<Queue> = Mutex::new(Queue { events: VecDeque::new(), has_writer: false });
+static WRITER_HAS_ENDED: Condvar = Condvar::new();
+
+thread_local! {
+    static FLUSH: Flush = const { Flush };
+}
+
+type Event = Box<dyn FnOnce() + Send>;
+
+struct Queue {
+    events: VecDeque<Event>,
+    has_writer: bool,
+}
+
+/// Waits briefly for the writer when it is dropped. Rust has no other hook for the exit.
+struct Flush;
+
+/// Runs `log`, which logs one warning, in the writer's thread. It keeps the caller's subscriber and span.
+pub(crate) fn warn_later(log: impl FnOnce() + Send + 'static) {
+    later(Level::WARN, log);
+}
+
+/// The same for an event of the level debug.
+pub(crate) fn debug_later(log: impl FnOnce() + Send + 'static) {
+    later(Level::DEBUG, log);
+}
+
+fn later(level: Level, log: impl FnOnce() + Send + 'static) {
+    // No subscriber wants the event. `tracing` may still pass it to the crate `log`, but only as long as nobody sets one.
+    if level > LevelFilter::current() {
+        return log();
+    }
+    flush_when_this_thread_ends();
+    let subscriber = dispatcher::get_default(Dispatch::clone);
+    let span = Span::current();
+    let event = Box::new(move || dispatcher::with_default(&subscriber, || span.in_scope(log)));
+    let mut queue = queue();
+    if queue.events.len() < QUEUE_LEN_MAX {
+        queue.events.push_back(event);
+    }
+    if !queue.has_writer {
+        // If no thread can be started, the next event tries again.
+        queue.has_writer = thread::Builder::new().name("lockstead-log".to_owned()).spawn(write_all).is_ok();
+    }
+}
+
+/// Makes the end of the calling thread wait briefly for queued events, because the program may end with it.
+pub(crate) fn flush_when_this_thread_ends() {
+    let _is_ending_already = FLUSH.try_with(|_| {});
+}
+
+fn write_all() {
+    while let Some(event) = next() {
+        let _a_panic_costs_one_event = catch_unwind(AssertUnwindSafe(event));
+    }
+    WRITER_HAS_ENDED.notify_all();
+}
+
+/// If this returns `None`, the writer must end.
+fn next() -> Option<Event> {
+    let mut queue = queue();
+    queue.has_writer = !queue.events.is_empty();
+    queue.events.pop_front()
+}
+
+fn queue() -> MutexGuard<'static, Queue> {
+    QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Drop for Flush {
+    fn drop(&mut self) {
+        drop(WRITER_HAS_ENDED.wait_timeout_while(queue(), FLUSH_TIME_MAX, |queue| queue.has_writer));
+    }
+}
