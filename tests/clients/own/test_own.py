@@ -58,6 +58,6 @@ def test_python(run_in):
     run_in("python", "pytest", "--quiet")
 
 
-@pytest.mark.needs(RUBY)
+@pytest.mark.needs(RUBY, Debian("/usr/share/doc/ruby-webmock=ruby-webmock"))
 def test_ruby(run_in):
     run_in("ruby", "ruby", "test/lockstead_test.rb")

@@ -20,6 +20,7 @@ require_relative 'schedule_test'
 require_relative 'self_wait_test'
 require_relative 'terms_test'
 require_relative 'watch_test'
+require_relative 'webmock_test'
 require_relative 'worker_test'
 
 class LocksteadTest < TestCase

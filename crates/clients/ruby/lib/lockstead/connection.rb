@@ -35,7 +35,8 @@ module Lockstead
     class Session < Net::HTTP
       attr_writer :resolver
 
-      def descriptor = @socket&.io&.to_io&.fileno
+      # It is nil if the socket is a stand-in, as under WebMock.
+      def descriptor = IO.try_convert(@socket&.io)&.fileno
 
       def allow(bytes)
         @allowed = bytes
