@@ -29,6 +29,17 @@ class BackgroundFailureTest < TestCase
     assert_empty @node.locks
   end
 
+  def test_a_message_just_before_the_exit_is_written
+    said = program(<<~RUBY)
+      exiting = Queue.new
+      at_exit { exiting.close }
+      logger = Struct.new(:debug).new
+      logger.define_singleton_method(:warn) { |message| exiting.pop || puts(message) }
+      Lockstead.const_get(:Log).new(logger).warn('last words')
+    RUBY
+    assert_equal "lockstead: last words\n", said
+  end
+
   def test_no_error_of_a_logger_stops_the_log
     gate = Queue.new
     @log.define_singleton_method(:debug) { |_| raise gate.pop }
