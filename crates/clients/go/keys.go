@@ -25,7 +25,7 @@ var (
 type secret func() string
 
 func newSecret(key string) secret {
-	key = strings.TrimSpace(key)
+	key = strings.Trim(strings.TrimSpace(key), `"'`)
 	return func() string { return key }
 }
 

@@ -11,6 +11,7 @@ const { Call } = require("./call.js");
 const { Chores } = require("./chores.js");
 const { afterTurns } = require("./clock.js");
 const { Exchange } = require("./exchange.js");
+const { savedText } = require("./key.js");
 
 /**
  * @typedef {import("./addresses.js").Address} Address
@@ -205,7 +206,9 @@ function trusting(file) {
   // Nodes want P-256. Offering it first saves a round trip, which on a blocked
   // event loop would take the handshake beyond the 10 s that a node allows.
   const ecdhCurve = "P-256:X25519:P-384:P-521";
-  return tls.createSecureContext({ ca: fs.readFileSync(file), ecdhCurve });
+  // As a string, an empty file would stand for the system's certificates.
+  const ca = Buffer.from(savedText(fs.readFileSync(file)));
+  return tls.createSecureContext({ ca, ecdhCurve });
 }
 
 exports.Cluster = Cluster;

@@ -67,8 +67,24 @@ class Key {
 function checkKey(key) {
   if (!key) return undefined;
   if (typeof key !== "string") throw new TypeError("key must be a string");
-  if (/^[ -~]*$/.test(key.trim())) return key.trim() || undefined;
+  if (/^[ -~]*$/.test(key.trim())) return bare(key) || undefined;
   throw new TypeError("key must be one line of ASCII (see LOCKSTEAD_KEY)");
+}
+
+/** @param {string} key */
+function bare(key) {
+  return key.trim().replace(/^(["'])(.*)\1$/, "$2");
+}
+
+/**
+ * The text of a file. Windows PowerShell writes UTF-16.
+ *
+ * @param {Buffer} bytes
+ */
+function savedText(bytes) {
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  // trim() also removes a byte order mark.
+  return bytes.toString(isUtf16 ? "utf16le" : "utf8").trim();
 }
 
 /** @param {string | URL} file */
@@ -87,10 +103,7 @@ function readKey(file) {
   if (bytes.length > FILE_BYTES_MAX) {
     throw unusable(`has more than ${FILE_BYTES_MAX} bytes: no key is so long`);
   }
-  // Windows PowerShell writes UTF-16. trim() also removes a byte order mark.
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
-  const text = bytes.toString(isUtf16 ? "utf16le" : "utf8").trim();
-  const key = text.replace(/^(["'])(.*)\1$/, "$2");
+  const key = bare(savedText(bytes));
   if (/^lsk_[!-~]+$/.test(key)) return key;
   throw unusable(key ? "must have one key that begins with lsk_" : "is empty");
 }
@@ -123,3 +136,4 @@ function readStart(file, bytesMax) {
 }
 
 exports.Key = Key;
+exports.savedText = savedText;

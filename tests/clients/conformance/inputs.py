@@ -83,6 +83,27 @@ def a_key_may_come_from_a_file_that_was_saved_on_windows(t):
 
 
 @case
+def a_key_may_be_in_quotes(t):
+    environment = trusting(t)
+    quoted = f'"{environment["LOCKSTEAD_KEY"]}"'
+    file = t.file("key", f"{quoted}\n".encode())
+    for number, given in enumerate([{"LOCKSTEAD_KEY": "", "LOCKSTEAD_KEY_FILE": str(file)}, {"LOCKSTEAD_KEY": quoted}]):
+        client = t.client(t.secured.endpoints, **environment | given)
+        expect(client("acquire", name=f"{t.lock()}/{number}"), token=TOKEN)
+
+
+@case
+def a_ca_file_in_utf16_works_or_is_an_error_that_names_it(t):
+    file = t.file("ca.pem", t.secured.certificates.ca.read_text().encode("utf-16"))
+    environment = trusting(t) | {"LOCKSTEAD_CA": str(file)}
+    if t.language in ("cli", "java", "node", "rust"):
+        expect(t.client(t.secured.endpoints, **environment)("acquire", name=t.lock()), token=TOKEN)
+    else:
+        said = t.last_words_without_client(t.secured.endpoints, **environment)
+        expect({"said": said}, said=containing(str(file).lower()))
+
+
+@case
 def a_key_file_that_is_missing_empty_or_huge_is_an_error_that_names_it(t):
     empty, huge = t.file("empty", b"\r\n"), t.file("huge", b"lsk_" + b"secret" * 500_000)
     for file in empty.with_name("missing"), empty, huge:

@@ -30,10 +30,22 @@ final class Cluster
         private readonly string $ca,
         public readonly Log $log,
     ) {
-        if ($nodes->isSecure && $ca !== '' && !is_readable($ca)) {
-            throw new InvalidArgumentException("The certificates to trust can't be read from $ca");
+        if ($nodes->isSecure && $ca !== '') {
+            self::checkCa($ca);
         }
         $this->chores = new Chores();
+    }
+
+    /** OpenSSL reads the file only for a connection, and its error would look like the fault of the node. */
+    private static function checkCa(string $ca): void
+    {
+        if (!is_readable($ca)) {
+            throw new InvalidArgumentException("The certificates to trust can't be read from $ca");
+        }
+        $start = is_file($ca) ? file_get_contents($ca, length: 2) : '';
+        if ($start === "\xFF\xFE" || $start === "\xFE\xFF") {
+            throw new InvalidArgumentException("The certificates to trust in $ca are in UTF-16: save them as UTF-8");
+        }
     }
 
     /** Whether both clients are known to talk to the same cluster. */

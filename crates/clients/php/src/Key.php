@@ -20,7 +20,7 @@ final class Key
 
     public function __construct(#[\SensitiveParameter] string $secret)
     {
-        $secret = trim($secret);
+        $secret = trim(trim($secret), '"\'');
         if (preg_match('/[\x00\r\n]/', $secret) === 1) {
             throw new InvalidArgumentException('The key must be a single line of text');
         }

@@ -42,6 +42,9 @@ class Access:
         self.key = _read(self._file) if self._file else _checked(self.key, "the key")
         try:
             self.tls = ssl.create_default_context(cafile=ca or None)
+        except ssl.SSLError as error:  # Its text doesn't show a `filename`.
+            error.strerror = f"the certificates to trust can't be read from {ca}: {error.strerror}"
+            raise
         except OSError as error:
             error.filename = ca  # Else nobody knows which file is missing.
             raise
@@ -77,7 +80,7 @@ def _read(file: str) -> str:
 
 
 def _checked(key: str, source: str) -> str:
-    key = key.strip()
+    key = key.strip().strip("\"'")
     if not (key.isascii() and key.isprintable()):
         raise ValueError(f"{source} must be one line of ASCII, as in lsk_...")
     return key

@@ -52,11 +52,13 @@ module Lockstead
     end
 
     def checked(key)
-      key = key.to_s.scrub.strip
+      key = bare(key.to_s.scrub)
       raise ArgumentError, 'key must not have line breaks or control characters' if key.match?(/[[:cntrl:]]/)
 
       key unless key.empty?
     end
+
+    def bare(key) = key.strip.sub(/\A(["'])(.*)\1\z/, '\2')
 
     # A pipe can be read only once.
     def read_if_possible
@@ -71,7 +73,7 @@ module Lockstead
       bytes = File.binread(@file, KEY_BYTES_MAX + 1).to_s
       raise ArgumentError, "the key file #{@file} has more than #{KEY_BYTES_MAX} bytes" if bytes.size > KEY_BYTES_MAX
 
-      key = decode(bytes).strip.sub(/\A(["'])(.*)\1\z/, '\2')
+      key = bare(decode(bytes))
       raise ArgumentError, "the key file #{@file} is empty" if key.empty?
       raise ArgumentError, "the key file #{@file} must have one key and nothing else" unless key.match?(/\A[!-~]+\z/)
 
@@ -91,6 +93,8 @@ module Lockstead
       raise ArgumentError, "the certificates to trust can't be read from #{file}" unless File.readable?(file)
 
       OpenSSL::X509::Store.new.add_file(file)
+    rescue OpenSSL::X509::StoreError => e
+      raise e.class, "the certificates to trust can't be read from #{file}: #{e.message}"
     end
   end
   private_constant :Credentials

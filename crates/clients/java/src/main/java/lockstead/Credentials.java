@@ -35,7 +35,7 @@ final class Credentials {
       @Nullable Path givenFile,
       @Nullable Path givenCa) {
     this.isHttps = isHttps;
-    String plainKey = givenKey != null ? givenKey.strip() : Host.environment("LOCKSTEAD_KEY");
+    String plainKey = bare(givenKey != null ? givenKey : Host.environment("LOCKSTEAD_KEY"));
     Path fileOfEnvironment =
         givenKey == null && plainKey.isEmpty() ? pathIn("LOCKSTEAD_KEY_FILE") : null;
     if (givenFile == null && fileOfEnvironment != null && !isHttps) {
@@ -136,6 +136,11 @@ final class Credentials {
     return path.isEmpty() ? null : Path.of(path);
   }
 
+  /** The key without the quotes and spaces around it. */
+  private static String bare(String key) {
+    return key.replaceAll("[\"']", "").strip();
+  }
+
   /** No error shows what is in the file. */
   private static String readKey(Path path) {
     if (path.toString().matches("lsk_[^./\\\\]{29,}")) {
@@ -149,7 +154,7 @@ final class Credentials {
       throw new IllegalArgumentException("can't read the key file " + path + ": " + e, e);
     }
     // A key is ASCII, so this drops byte order marks and also reads UTF-16.
-    String key = text.replaceAll("[\\x00\\xef\\xbb\\xbf\\xfe\\xff\"']", "").strip();
+    String key = bare(text.replaceAll("[\\x00\\xef\\xbb\\xbf\\xfe\\xff]", ""));
     if (text.length() > KEY_FILE_BYTES_MAX || !key.matches("lsk_[!-~]*")) {
       throw new IllegalArgumentException(
           "the key file " + path + " holds no key: a key begins with lsk_ and has no spaces");
