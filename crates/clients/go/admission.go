@@ -41,7 +41,7 @@ type admission struct {
 type ticket struct {
 	admission *admission
 	began     time.Duration
-	extraTime time.Duration // for how long the program was blocked while the caller was queued
+	extraTime time.Duration // what the caller gets back, because the program was blocked while it was queued
 	hasPlace  bool
 	isBusy    bool // The client had many acquires open.
 }
@@ -50,7 +50,7 @@ type ticket struct {
 // that leaves before the answer. It gives up at once if the queue is too long for that time, because the garbage collector
 // would otherwise spend the program's CPU on the stacks of callers that wait in vain. The ticket must be closed.
 //
-// The budget doesn't run while the program is blocked. The deadline of the context does.
+// The budget doesn't run while the program is blocked, except in an outage. The deadline of the context always does.
 func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
 	contextStay := stayByContext(ctx)
 	budgetStay := stayByBudget(b)
@@ -83,7 +83,7 @@ func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
 		awaitTurn(ctx, admitted, left)
 		t.began = now()
 		a.mu.Lock()
-		t.extraTime = a.lag.blocked() - blockedBefore
+		t.extraTime = a.lag.excusedSince(blockedBefore)
 		if isClosed(admitted) {
 			a.mu.Unlock()
 			return t, nil
@@ -149,6 +149,7 @@ func (a *admission) noteTrouble(report string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.trouble = report
+	a.lag.noteTrouble()
 }
 
 // noteAnswer gives up the place of an acquire that the cluster has granted, or has found held.
@@ -163,6 +164,7 @@ func (t *ticket) noteAnswer(answered answer) {
 		a.pace.noteAnswer(at, a.limit.size)
 		a.ownPace.noteAnswer(at-a.lag.blocked(), a.limit.size)
 		a.trouble = ""
+		a.lag.noteAnswer()
 	})
 }
 

@@ -15,17 +15,45 @@ const lagTick = 100 * time.Millisecond
 type lagMeter struct {
 	before time.Duration // up to the last check
 	dueAt  time.Duration // of the next check; 0 while the meter rests
+
+	isInOutage   bool          // There was trouble since the last answer.
+	beforeOutage time.Duration // the sum at the first such trouble
+	longestStall time.Duration // since then
 }
 
 // blocked returns the sum so far.
-func (m *lagMeter) blocked() time.Duration {
+func (m *lagMeter) blocked() time.Duration { return m.before + m.stall() }
+
+// stall returns for how long the program has been blocked since the last check.
+func (m *lagMeter) stall() time.Duration {
 	if m.dueAt != 0 {
 		if late := now() - m.dueAt; late > lagTick {
-			return m.before + late
+			return late
 		}
 	}
-	return m.before
+	return 0
 }
+
+// excusedSince returns the blocked time that a caller gets back, if it was queued at the sum before. An outage would fail
+// the caller anyway, so it excuses only its longest stall. A node may have answered during that one.
+func (m *lagMeter) excusedSince(before time.Duration) time.Duration {
+	excused := m.blocked()
+	if m.isInOutage {
+		excused = min(excused, m.beforeOutage+max(m.longestStall, m.stall()))
+	}
+	return max(excused-before, 0)
+}
+
+// noteTrouble begins an outage, which lasts until the next answer.
+func (m *lagMeter) noteTrouble() {
+	if !m.isInOutage {
+		m.isInOutage = true
+		m.beforeOutage = m.blocked()
+		m.longestStall = 0
+	}
+}
+
+func (m *lagMeter) noteAnswer() { m.isInOutage = false }
 
 // run measures for as long as the queue has callers.
 func (m *lagMeter) run(mu *sync.Mutex, queue *list.List) {
@@ -37,6 +65,7 @@ func (m *lagMeter) run(mu *sync.Mutex, queue *list.List) {
 		runtime.Gosched() // The goroutine of a timer starts ahead of those that are ready to run.
 		mu.Lock()
 		defer mu.Unlock()
+		m.longestStall = max(m.longestStall, m.stall())
 		m.before = m.blocked()
 		m.dueAt = 0
 		m.run(mu, queue)

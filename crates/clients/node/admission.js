@@ -48,13 +48,15 @@ class Admission {
       this.lag.start();
       const end = performance.now() + Math.max(timeout, QUEUE_TIME_MIN);
       const before = this.lag.blocked;
-      const until = () => (mayBeLate ? end + this.lag.blocked - before : end);
+      const until = () => end + (mayBeLate ? this.lag.excusedSince(before) : 0);
       if (!(await line.queue(until, { background }))) {
         throw unsent("releases", this.trouble);
       }
     }
     try {
-      return await call();
+      const result = await call();
+      this.lag.noteAnswer();
+      return result;
     } finally {
       line.leave();
     }
@@ -69,7 +71,7 @@ class Ticket {
   #admission;
   /** @type {number | undefined} */
   #began;
-  /** What the lag meter showed when the present step began. */
+  /** What the lag meter showed when the request began. */
   #blockedBefore = 0;
 
   /** @param {Admission} admission */
@@ -80,8 +82,8 @@ class Ticket {
   }
 
   /**
-   * Waits for a place, if the ticket has got none at once. The caller's time
-   * doesn't run while the event loop is blocked: this resolves to how long that was.
+   * Waits for a place, if the ticket has got none at once. Resolves to the time
+   * that the caller gets back, because the event loop was blocked.
    *
    * @param {number} time how long the caller has left
    * @param {AbortSignal} [signal]
@@ -91,13 +93,12 @@ class Ticket {
     const until =
       performance.now() + Math.max(time - ANSWER_TIME, QUEUE_TIME_MIN);
     lag.start();
-    this.#blockedBefore = lag.blocked;
-    this.hasPlace = await acquires.queue(() => until + this.#blocked, {
-      signal,
-    });
+    const before = lag.blocked;
+    const excused = () => lag.excusedSince(before);
+    this.hasPlace = await acquires.queue(() => until + excused(), { signal });
     signal?.throwIfAborted();
     if (!this.hasPlace) throw unsent("acquires", this.#admission.trouble);
-    return this.#blocked;
+    return excused();
   }
 
   /** Starts the clock. A wait for an earlier release is no slow answer. */
@@ -122,6 +123,7 @@ class Ticket {
     if (grant) limit.noteGrant(grant);
     limit.noteAnswer(this.#began, performance.now(), acquires, this.#blocked);
     this.#admission.trouble = undefined;
+    this.#admission.lag.noteAnswer();
     this.#leave();
   }
 

@@ -688,6 +688,7 @@ class Call {
     if (address.answeredAt < since) this.#cluster.addresses.failed(address);
     if (address.isHint) return;
     this.#troubles.set(address, verdict);
+    this.#cluster.admission.lag.noteTrouble();
     this.#options.ticket?.noteTrouble(this.#allTroubles());
     if (!this.#allEndpoints("trouble")) return;
     this.#cluster.wantHint(this.#onHint);

@@ -13,6 +13,10 @@ class LagMeter {
   /** The sum up to the last check. */
   #before = 0;
   #dueAt = Infinity;
+  /** The sum at the first trouble since the last answer. */
+  #beforeOutage = Infinity;
+  /** The longest stall since that trouble. */
+  #longestStall = 0;
 
   /** @param {() => boolean} isNeeded after `start`, it measures while this holds */
   constructor(isNeeded) {
@@ -21,8 +25,31 @@ class LagMeter {
 
   /** The sum so far. */
   get blocked() {
-    const late = performance.now() - this.#dueAt;
-    return this.#before + (late > TICK ? late : 0);
+    return this.#before + this.#stall;
+  }
+
+  /**
+   * The blocked time that a queued caller gets back. An outage would fail the
+   * caller anyway, so it excuses only its longest stall. A node may have answered
+   * during that one.
+   *
+   * @param {number} before the sum when the caller came
+   */
+  excusedSince(before) {
+    const longest = Math.max(this.#longestStall, this.#stall);
+    const excused = Math.min(this.blocked, this.#beforeOutage + longest);
+    return Math.max(excused - before, 0);
+  }
+
+  /** Begins an outage, which lasts until the next answer. */
+  noteTrouble() {
+    if (this.#beforeOutage < Infinity) return;
+    this.#beforeOutage = this.blocked;
+    this.#longestStall = 0;
+  }
+
+  noteAnswer() {
+    this.#beforeOutage = Infinity;
   }
 
   start() {
@@ -31,7 +58,13 @@ class LagMeter {
     setTimeout(() => this.#check(), TICK).unref();
   }
 
+  get #stall() {
+    const late = performance.now() - this.#dueAt;
+    return late > TICK ? late : 0;
+  }
+
   #check() {
+    this.#longestStall = Math.max(this.#longestStall, this.#stall);
     this.#before = this.blocked;
     this.#dueAt = Infinity;
     if (this.#isNeeded()) this.start();

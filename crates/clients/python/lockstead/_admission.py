@@ -80,7 +80,7 @@ class Admission:
         give_up_at = max(end - TIME_LEFT_MIN, now() + TIME_LEFT_MIN)
         self.lag.start()
         # The time comes first: after a stall, an owner's release must not be sent when nobody waits for it any more.
-        while now() < (until := give_up_at if is_strict else give_up_at + ticket.blocked):
+        while now() < (until := give_up_at if is_strict else give_up_at + ticket.excused):
             if ticket.admitted.is_rung or ticket in self.line[: self.places]:
                 return ticket.admitted.ring()
             yield Wait(max(until, now() + TICK), wakeup=ticket.admitted)
@@ -106,7 +106,7 @@ class Ticket:
         self.admitted = Wakeup()
         # Since when it has used its place. None before and after that.
         self.began: float | None = None
-        # For how long the program was blocked while it was queued. The call gets that much more time.
+        # What was `excused` of its time in the queue. The call gets that much more time.
         self.extra_time = 0.0
         self._admission = admission
         self._blocked_before = admission.lag.blocked
@@ -117,14 +117,20 @@ class Ticket:
         """For how long the program has been blocked since the call came, or since `begin`."""
         return self._admission.lag.blocked - self._blocked_before
 
+    @property
+    def excused(self) -> float:
+        """The part of `blocked` that doesn't count against the call."""
+        return max(0.0, self._admission.lag.excused - self._blocked_before)
+
     def begin(self) -> None:
-        self.extra_time = self.blocked
-        self._blocked_before += self.extra_time
+        self.extra_time = self.excused
+        self._blocked_before = self._admission.lag.blocked
         self.began = now()
 
     def note_trouble(self, trouble: str) -> None:
         """Keeps the trouble for the calls that are turned away."""
         self._admission.trouble = trouble
+        self._admission.lag.note_trouble()
 
     def note_grant(self, grant: Json) -> None:
         self._admission.limit.note_grant(grant["ttl_ms"], grant["expires_in_ms"])
@@ -136,6 +142,7 @@ class Ticket:
             keeps_back = len(admission.line) > admission.places
             admission.limit.note_answer(self.began, now(), self.blocked, keeps_back=keeps_back)
             admission.trouble = ""
+            admission.lag.note_answer()
             self.leave()
 
     def leave(self) -> None:

@@ -6,6 +6,7 @@ That time shows as a timer that is late. The timer has to run where the callers 
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import sys
 import time
@@ -32,6 +33,9 @@ class LagMeter:
         self._is_running = False
         # The sum up to the last check, and when the next one is due. They change together.
         self._state: tuple[float, float | None] = 0.0, None
+        # The sum at the first trouble since the last answer, and the longest stall since then.
+        self._before_outage = math.inf
+        self._longest_stall = 0.0
 
     @property
     def blocked(self) -> float:
@@ -39,6 +43,23 @@ class LagMeter:
         before, due = self._state
         late = 0.0 if due is None else now() - due
         return before + late if late > TICK else before
+
+    @property
+    def excused(self) -> float:
+        """The part of the sum that queued callers get back.
+
+        An outage would fail them anyway, so it excuses only its longest stall. A node may have answered during that one.
+        """
+        return min(self.blocked, self._before_outage + max(self._longest_stall, self._stall))
+
+    def note_trouble(self) -> None:
+        """Begins an outage, which lasts until the next answer."""
+        if self._before_outage == math.inf:
+            self._longest_stall = 0.0
+            self._before_outage = self.blocked
+
+    def note_answer(self) -> None:
+        self._before_outage = math.inf
 
     def start(self) -> None:
         if self._is_running:
@@ -54,7 +75,14 @@ class LagMeter:
             self._rest()
             raise
 
+    @property
+    def _stall(self) -> float:
+        """How late the next check is."""
+        _, due = self._state
+        return 0.0 if due is None else now() - due
+
     def _check(self) -> bool:
+        self._longest_stall = max(self._longest_stall, self._stall)
         if os.getpid() != self._pid or not self._is_needed():
             self._rest()
             return False

@@ -49,7 +49,7 @@ final class Admission {
 
   /**
    * Asks while it has a place. Callers queue for one in order, until shortly before their deadline.
-   * Their time doesn't run while the program is blocked.
+   * Their time doesn't run while the program is blocked, except in an outage.
    */
   Reply admit(Call call, Supplier<Request> copies) throws InterruptedException {
     long leftMs = call.deadlineMs() - Clock.nowMs();
@@ -58,7 +58,7 @@ final class Admission {
     LongSupplier queuesUntilMs =
         () -> {
           lag.start();
-          return giveUpAtMs + lag.blockedMs() - blockedAtArrivalMs;
+          return giveUpAtMs + lag.excusedMsSince(blockedAtArrivalMs);
         };
     if (!places.take(queuesUntilMs)) {
       throw new UnavailableException(
@@ -66,15 +66,27 @@ final class Admission {
     }
     long begunMs = Clock.nowMs();
     long blockedBeforeMs = lag.blockedMs();
-    call.extend(blockedBeforeMs - blockedAtArrivalMs);
+    call.extend(lag.excusedMsSince(blockedAtArrivalMs));
     Reply reply = null;
     try {
-      reply = call.ask(copies);
+      reply = call.ask(notingRepeats(copies));
+      lag.noteResponse();
       return reply;
     } finally {
       adapt(begunMs, lag.blockedMs() - blockedBeforeMs, reply);
       places.add(1);
     }
+  }
+
+  /** A call makes a further copy only if the earlier ones have failed or are slow. */
+  private Supplier<Request> notingRepeats(Supplier<Request> copies) {
+    AtomicInteger made = new AtomicInteger();
+    return () -> {
+      if (made.incrementAndGet() > 1) {
+        lag.noteTrouble();
+      }
+      return copies.get();
+    };
   }
 
   private void adapt(long begunMs, long blockedMs, @Nullable Reply reply) {

@@ -22,16 +22,46 @@ final class LagMeter {
   private long beforeMs;
   private long dueAtMs = RESTING;
 
+  /** There was trouble since the last response. */
+  private boolean isInOutage;
+
+  private long beforeOutageMs;
+  private long longestStallMs;
+
   /** After {@link #start}, it measures for as long as it is needed. */
   LagMeter(Cluster cluster, BooleanSupplier isNeeded) {
     this.cluster = cluster;
     this.isNeeded = isNeeded;
   }
 
-  /** The sum so far. A closed client has no timer any more. */
+  /** The sum so far. */
   synchronized long blockedMs() {
-    long lateMs = dueAtMs == RESTING || cluster.isClosed() ? 0 : Clock.nowMs() - dueAtMs;
-    return lateMs > TICK_MS ? beforeMs + lateMs : beforeMs;
+    return beforeMs + stallMs();
+  }
+
+  /**
+   * The blocked time that a queued caller gets back. An outage would fail the caller anyway, so it
+   * excuses only its longest stall. A node may have responded during that one.
+   */
+  synchronized long excusedMsSince(long blockedAtArrivalMs) {
+    long excusedMs = blockedMs();
+    if (isInOutage) {
+      excusedMs = Math.min(excusedMs, beforeOutageMs + Math.max(longestStallMs, stallMs()));
+    }
+    return Math.max(excusedMs - blockedAtArrivalMs, 0);
+  }
+
+  /** Begins an outage, which lasts until the next response. */
+  synchronized void noteTrouble() {
+    if (!isInOutage) {
+      isInOutage = true;
+      beforeOutageMs = blockedMs();
+      longestStallMs = 0;
+    }
+  }
+
+  synchronized void noteResponse() {
+    isInOutage = false;
   }
 
   void start() {
@@ -40,20 +70,29 @@ final class LagMeter {
     }
   }
 
+  /** A closed client has no timer any more. */
+  private synchronized long stallMs() {
+    long lateMs = dueAtMs == RESTING || cluster.isClosed() ? 0 : Clock.nowMs() - dueAtMs;
+    return lateMs > TICK_MS ? lateMs : 0;
+  }
+
+  private synchronized void endStall() {
+    longestStallMs = Math.max(longestStallMs, stallMs());
+    beforeMs = blockedMs();
+    dueAtMs = RESTING;
+  }
+
   private synchronized boolean setDue() {
     if (dueAtMs != RESTING && Clock.nowMs() < dueAtMs + LOST_AFTER_MS) {
       return false;
     }
-    beforeMs = blockedMs();
+    endStall();
     dueAtMs = Clock.nowMs() + TICK_MS;
     return true;
   }
 
   private void check() {
-    synchronized (this) {
-      beforeMs = blockedMs();
-      dueAtMs = RESTING;
-    }
+    endStall();
     if (isNeeded.getAsBoolean()) {
       start();
     }
