@@ -18,16 +18,23 @@ func (a acquisition) request() request {
 
 // acquire takes a lock, and also returns until when to count on it. It returns no token that a late release could end.
 func (c *Client) acquire(ctx context.Context, body *acquisition, b budget) (*grant, time.Duration, error) {
-	if b.wait > 0 {
+	if b.wait > 0 && !body.isTry {
 		body.holds = holdsOf(ctx)
 		key := body.waitKey()
 		shard := &c.waiters[key%waiterShards]
 		extra := extraWaiter{key, body.holds}
-		if shard.tryEnter(key) {
-			defer shard.leave(key)
-		} else if c.extraWaiters.tryEnter(extra) {
+		hasTurn := shard.tryEnter(key)
+		if !hasTurn && !body.isFilledBy(waitersMax) { // Only a node can then say that the lock is full.
+			body.isTry = true
+			granted, deadline, err := c.acquire(ctx, body, b)
+			if !errors.Is(err, ErrHeld) && !errors.Is(err, ErrRefused) {
+				return granted, deadline, err
+			}
+			body.isTry = false
+		}
+		if !hasTurn && c.extraWaiters.tryEnter(extra) {
 			defer c.extraWaiters.leave(extra)
-		} else if shard.enter(ctx, key, b) {
+		} else if hasTurn || shard.enter(ctx, key, b) {
 			defer shard.leave(key)
 		}
 	}

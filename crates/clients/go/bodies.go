@@ -66,6 +66,7 @@ type acquisition struct {
 
 	holds    callerHolds // empty without a wait
 	purpose  purpose
+	isTry    bool          // It asks without the wait of its budget.
 	givenTTL time.Duration // before it was rounded, for messages
 	since    time.Duration // when the call began, on the clock of now; the time since then keeps its place in the queue
 }

@@ -23,6 +23,9 @@ var errAbandoned = errors.New("it stopped answering while the request waited")
 
 // planWait sets how long a copy of an acquire waits, if its caller has so much time left.
 func (t *tries) planWait(x *try, body *acquisition, left time.Duration) {
+	if body.isTry {
+		return
+	}
 	polls, longest := !isWithin(time.Duration(t.client.refusedPollAt.Load()), olderFor), olderWaitMax
 	if t.triesFirst {
 		longest = 0

@@ -54,6 +54,15 @@ func (a *acquisition) waitKey() waitKey {
 	return waitKey(maphash.Comparable(waitKeySeed, asked))
 }
 
+// isFilledBy says whether so many callers with this request surely leave no room for another. Those with one owner share
+// their hold.
+func (a *acquisition) isFilledBy(callers int) bool {
+	if a.Mode == "shared" || a.Owner != nil {
+		return false
+	}
+	return max(a.Limit, 1)*max(len(a.AnyOf), 1) <= callers
+}
+
 // tryEnter is enter for a caller that doesn't queue.
 func (w *waiters) tryEnter(key waitKey) bool {
 	w.mu.Lock()

@@ -28,7 +28,7 @@ const { Waiters } = require("./waiters.js");
  * @typedef {import("./claim.js").Claim} Claim
  * @typedef {import("./lease.js").Lease} Lease
  * @typedef {import("./options.js").Terms} Terms
- * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal, holds?: string }} Time
+ * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal, holds?: string, skipsWait?: boolean }} Time
  */
 
 const LABEL_BYTES_MAX = 256;
@@ -58,7 +58,9 @@ class Acquirer {
     const holds = wait > 0 ? callerHolds() : undefined;
     if (!guard) noteBareAcquire();
     const time = { started: performance.now(), wait, timeout, signal, holds };
-    const acquire = () => this.#acquireInTurn(claim, terms, time, guard);
+    /** @param {Partial<Time>} [how] */
+    const acquire = (how) =>
+      this.#acquireInTurn(claim, terms, { ...time, ...how }, guard);
     if (holds === undefined) return acquire();
     return this.#waiters.run(claim, terms, holds, time.started + wait, acquire);
   }
@@ -89,7 +91,7 @@ class Acquirer {
    * @param {(granted: Reply) => Lease} [guard]
    */
   async #acquireAdmitted(claim, terms, time, ticket, guard) {
-    const own = time.wait > 0 ? claimsOfTask() : [];
+    const own = mayWait(time) ? claimsOfTask() : [];
     // A new client must find out whether those locks are in its own cluster.
     if (!this.#cluster.id && (isNested(claim) || claim.blockedBy(own))) {
       await this.#cluster.call(LIVEZ, time);
@@ -249,7 +251,7 @@ class Acquirer {
     const call = new Call(this.#cluster, ACQUIRE, {
       ...options,
       body,
-      queues: options.wait > 0,
+      queues: mayWait(options),
       ticket,
       onStray: (answer) => leftovers.note(answer),
     });
@@ -265,6 +267,11 @@ class Acquirer {
       throw signal?.aborted ? signal.reason : error;
     }
   }
+}
+
+/** @param {Time} time */
+function mayWait({ wait, skipsWait }) {
+  return wait > 0 && !skipsWait;
 }
 
 /** @param {Time} time */

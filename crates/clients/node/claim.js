@@ -30,6 +30,15 @@ class Claim {
   }
 
   /**
+   * An upper bound on the callers with this claim that hold at once. Those with
+   * one owner share their hold.
+   */
+  get holdersMax() {
+    if (this.owner !== undefined) return Infinity;
+    return this.limit * (this.isPool ? this.names.length : 1);
+  }
+
+  /**
    * What was granted: for a pool, the claim of that one lock.
    *
    * @param {string} name

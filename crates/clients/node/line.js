@@ -28,9 +28,13 @@ class Line {
     return this.#taken === 0;
   }
 
+  get isFull() {
+    return this.hasQueue || !this.#hasRoom;
+  }
+
   /** Takes a place if one is free, and says whether it has. */
   tryEnter() {
-    if (this.hasQueue || !this.#hasRoom) return false;
+    if (this.isFull) return false;
     this.#taken += 1;
     return true;
   }

@@ -3,6 +3,7 @@
 
 "use strict";
 
+const { HeldError, RefusedError } = require("./errors.js");
 const { Line } = require("./line.js");
 
 const WAITERS_MAX = 128;
@@ -28,7 +29,7 @@ class Waiters {
    * @param {import("./options.js").Terms} terms
    * @param {string} holds the header `lockstead-holds`
    * @param {number} waitEnd by performance.now()
-   * @param {() => Promise<Result>} acquire
+   * @param {(how?: { skipsWait: true }) => Promise<Result>} acquire
    */
   async run(claim, { due, unlessDone, signal }, holds, waitEnd, acquire) {
     const { names, isPool, permits, limit, owner } = claim;
@@ -36,6 +37,16 @@ class Waiters {
     // With the owner, a nested acquire never queues behind callers that wait for
     // its lock.
     const key = JSON.stringify([locks, owner, due?.schedule, unlessDone]);
+    // If the callers ahead can't fill the lock, only a node can say that it is full.
+    if (claim.holdersMax > WAITERS_MAX && this.#lines.get(key)?.isFull) {
+      try {
+        return await acquire({ skipsWait: true });
+      } catch (error) {
+        const isRefusal =
+          error instanceof HeldError || error instanceof RefusedError;
+        if (!isRefusal) throw error;
+      }
+    }
     const line = this.#lines.get(key) ?? new Line(() => WAITERS_MAX);
     this.#lines.set(key, line);
     if (!line.tryEnter()) {

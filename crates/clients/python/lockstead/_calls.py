@@ -46,7 +46,7 @@ from ._registry import Claim, Debt, Release
 from ._renewer_thread import RenewerThread
 from ._steps import Steps, Wait, now
 from ._taker import Taker
-from .errors import Error, Refused, Unavailable
+from .errors import Error, Held, Refused, Unavailable
 
 TIMEOUT = 10.0
 # How often an acquire looks whether its owner's release is over.
@@ -122,11 +122,15 @@ class Calls:
         budget = Budget.of(self._timeout, claim.terms.wait)
         admissions = self._admissions(blocks=claim.taker.blocks)
 
-        def with_place() -> Steps[Hold]:
+        def with_place(budget: Budget = budget) -> Steps[Hold]:
             return admissions.acquires.run(budget.end, functools.partial(self._acquire, claim, request, budget))
 
         if not claim.terms.wait:
             return (yield from with_place())
+        if admissions.waiters.may_have_room(claim.terms):
+            with suppress(Held, Refused):
+                return (yield from with_place(budget.without_wait()))
+            yield from self.undo(claim)
         return (yield from admissions.waiters.run(claim.terms, claim.caller_holds, budget.wait_end, with_place))
 
     def undo(self, claim: Claim) -> Steps[None]:

@@ -9,6 +9,7 @@ full line.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Hashable
 
 from ._inputs import Terms
@@ -23,6 +24,10 @@ class Waiters:
         # A thread may join a line just as it is dropped. That line still works, and the bound is only exceeded by it.
         self._lines: dict[Hashable, list[Wakeup]] = {}
         self._passes: dict[tuple[Hashable, str], Wakeup] = {}
+
+    def may_have_room(self, terms: Terms) -> bool:
+        """Whether the line is full, but its callers can't fill the lock. Only a node can then say that the lock is full."""
+        return _holders_max(terms) > WAITERS_MAX and len(self._lines.get(_key_of(terms), ())) >= WAITERS_MAX
 
     def run(self, terms: Terms, holds: str, wait_end: float, call: Callable[[], Steps[T]]) -> Steps[T]:
         """Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock is held."""
@@ -55,6 +60,13 @@ class Waiters:
                 other.ring()
         if not line and self._lines.get(key) is line:
             self._lines.pop(key, None)
+
+
+def _holders_max(terms: Terms) -> float:
+    """An upper bound on the callers with these terms that hold at once. Those with one owner share their hold."""
+    if terms.owner is not None:
+        return math.inf
+    return terms.share.bound * (len(terms.names) if terms.is_pool else 1)
 
 
 def _key_of(terms: Terms) -> Hashable:

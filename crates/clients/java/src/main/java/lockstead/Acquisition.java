@@ -37,8 +37,11 @@ final class Acquisition {
   private final Map<String, Object> fields;
   private final String holds;
   private final long begunMs = Clock.nowMs();
-  private final long waitUntilMs;
   private final long deadlineMs;
+
+  /** No request waits until the caller has joined the line of its lock. */
+  private long waitUntilMs = begunMs;
+
   private boolean isQuiet;
   private boolean isBorrowing;
   private boolean isContinued;
@@ -53,8 +56,7 @@ final class Acquisition {
     this.claim = claim;
     this.owner = owner;
     LockOptions options = claim.options();
-    waitUntilMs = begunMs + options.waitMs();
-    deadlineMs = waitUntilMs + engine.cluster.timeoutMs;
+    deadlineMs = begunMs + options.waitMs() + engine.cluster.timeoutMs;
     holds = options.waitMs() > 0 ? CallerHolds.ofThisThread() : "";
     fields = claim.target();
     fields.putAll(options.fields());
@@ -84,9 +86,18 @@ final class Acquisition {
 
   /** Returns a grant whose deadline has not passed, and that no late release can end. */
   Reply run() throws InterruptedException {
-    return claim.options().waitMs() > 0
-        ? engine.waiters.run(claim, holds, waitUntilMs, this::runInTurn)
-        : runInTurn();
+    if (claim.options().waitMs() == 0) {
+      return runInTurn();
+    }
+    if (engine.waiters.mayHaveRoom(claim)) {
+      try {
+        return runInTurn();
+      } catch (HeldException | RefusedException e) {
+        Log.debug("waiting in the client after: " + e.getMessage());
+      }
+    }
+    waitUntilMs = begunMs + claim.options().waitMs();
+    return engine.waiters.run(claim, holds, waitUntilMs, this::runInTurn);
   }
 
   private Reply runInTurn() throws InterruptedException {

@@ -99,6 +99,14 @@ record Claim(List<String> names, boolean isPool, LockOptions options) {
         limit);
   }
 
+  /**
+   * Whether so many callers with this claim surely leave no room for another. Those with one owner
+   * share their hold.
+   */
+  boolean isFilledBy(int callers) {
+    return !options.has("owner") && terms().limit() <= callers / (isPool ? names.size() : 1);
+  }
+
   /** Whether the cluster could grant this claim while these holds last. */
   boolean fitsBeside(List<Lease> holds) {
     return isPool

@@ -51,20 +51,21 @@ final class Waiters {
   }
 
   /**
+   * Whether the line is full, but its callers can't fill the lock. Only a node can then say that
+   * the lock is full.
+   */
+  boolean mayHaveRoom(Claim claim) {
+    Line line = claim.isFilledBy(AT_NODES_MAX) ? null : lines.get(keyOf(claim));
+    return line != null && line.callers() >= AT_NODES_MAX;
+  }
+
+  /**
    * Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock
    * is held.
    */
   Reply run(Claim claim, String holds, long waitUntilMs, Threads.Blocking<Reply> acquire)
       throws InterruptedException {
-    LockOptions options = claim.options();
-    // The terms have the owner, so a nested acquire never queues behind callers that wait for its
-    // lock.
-    List<?> key =
-        List.of(
-            claim.terms(),
-            claim.isPool(),
-            options.keepMs() > 0,
-            options.fields().getOrDefault("schedule", ""));
+    List<?> key = keyOf(claim);
     Line line =
         lines.compute(
             key, (any, old) -> old == null ? new Line(new Places(AT_NODES_MAX), 1) : old.plus(1));
@@ -86,6 +87,16 @@ final class Waiters {
       }
       lines.computeIfPresent(key, (any, old) -> old.plus(-1));
     }
+  }
+
+  /** It has the owner, so a nested acquire never queues behind callers that wait for its lock. */
+  private static List<?> keyOf(Claim claim) {
+    LockOptions options = claim.options();
+    return List.of(
+        claim.terms(),
+        claim.isPool(),
+        options.keepMs() > 0,
+        options.fields().getOrDefault("schedule", ""));
   }
 
   private synchronized boolean addExtra(List<?> key, String holds) {
