@@ -6,7 +6,8 @@
 //! all places and the queue, and the callers that still run queue again.
 //!
 //! The time in which the program is blocked counts neither against the cluster nor against a queued caller. It shows as
-//! a heartbeat that is late, or as a caller that is late to use the place that it was given.
+//! a heartbeat that is late, or as a caller that is late to use the place that it was given. An [`Outage`] would fail
+//! the queued callers anyway, so it excuses only its longest stall. A node may have answered during that one.
 //!
 //! Invariants:
 //! 1. The queue is empty unless all places are taken.
@@ -53,6 +54,15 @@ struct State {
     /// For how long the program has been blocked in all, up to `blocked_until`.
     blocked: Duration,
     blocked_until: Option<Instant>,
+    outage: Option<Outage>,
+}
+
+/// The time from the first trouble of an acquire to the next answer.
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    /// For how long the program had been blocked at its start.
+    blocked_before: Duration,
+    longest_stall: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -93,16 +103,16 @@ impl Admission {
 }
 
 impl Ticket {
-    /// Waits for a place, until shortly before the `deadline` of the call. That time doesn't run while the program is
-    /// blocked, and this returns for how long it was.
+    /// Waits for a place, until shortly before the `deadline` of the call. Returns the time that the caller gets back,
+    /// because the program was blocked.
     pub(crate) async fn until_admitted(&self, deadline: Option<Instant>) -> Result<Duration, TurnedAway> {
         let Some(mut admitted) = self.enter() else { return Ok(Duration::ZERO) };
         let arrived = Instant::now();
         let blocked_at_arrival = self.admission.state().blocked();
-        let blocked = || self.admission.state().blocked().saturating_sub(blocked_at_arrival);
+        let excused = || self.admission.state().excused().saturating_sub(blocked_at_arrival);
         let stay =
             deadline.map(|deadline| (deadline - arrived).saturating_sub(TIME_LEFT_MIN.min((deadline - arrived) / 2)));
-        let leave_at = || arrived.checked_add(stay?.saturating_add(blocked()));
+        let leave_at = || arrived.checked_add(stay?.saturating_add(excused()));
         let mut interval = STALL;
         loop {
             let check_at = Instant::now() + interval;
@@ -110,12 +120,12 @@ impl Ticket {
             match timeout_at(wake_at, &mut admitted).await {
                 Ok(Ok(())) => {
                     self.admission.state().note_resumed(self.number);
-                    return Ok(blocked());
+                    return Ok(excused());
                 }
                 // The queue was cleared.
                 Ok(Err(_)) => match self.enter() {
                     Some(again) => admitted = again,
-                    None => return Ok(blocked()),
+                    None => return Ok(excused()),
                 },
                 Err(_) if leave_at().is_some_and(|leave_at| leave_at <= Instant::now()) => return Err(TurnedAway),
                 // If this timer is late, the heartbeats are late too.
@@ -139,6 +149,13 @@ impl Ticket {
         self.admission.state().limit.note_grant(grant.ttl_ms, grant.expires_in_ms);
     }
 
+    /// Takes in that a try has failed or is slow.
+    pub(crate) fn note_trouble(&self) {
+        let mut state = self.admission.state();
+        let blocked_before = state.blocked();
+        state.outage.get_or_insert(Outage { blocked_before, longest_stall: Duration::ZERO });
+    }
+
     /// Gives up the place of an acquire that the cluster has granted, or has found held.
     pub(crate) fn note_answer(&self) {
         let (mut state, now) = (self.admission.state(), Instant::now());
@@ -146,6 +163,7 @@ impl Ticket {
             let queued = state.queue.len();
             let blocked = state.blocked().saturating_sub(place.blocked_before);
             state.limit.note_answer(place.taken_at, now, blocked, queued);
+            state.outage = None;
             state.admit();
         }
     }
@@ -211,6 +229,12 @@ impl State {
         self.blocked
     }
 
+    /// The part of that time which queued callers get back.
+    fn excused(&mut self) -> Duration {
+        let blocked = self.blocked();
+        self.outage.map_or(blocked, |outage| blocked.min(outage.blocked_before + outage.longest_stall))
+    }
+
     /// Heartbeats are sure to be due only while callers are queued.
     fn note_missing_heartbeat(&mut self) {
         if let Some(last) = self.heartbeat_at.filter(|_| !self.queue.is_empty()) {
@@ -231,6 +255,9 @@ impl State {
         if now - due > LATENESS_MAX {
             self.blocked += now - self.blocked_until.map_or(due, |until| until.max(due));
             self.blocked_until = Some(now);
+            if let Some(outage) = &mut self.outage {
+                outage.longest_stall = outage.longest_stall.max(now - due);
+            }
         }
     }
 

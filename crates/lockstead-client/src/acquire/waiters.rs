@@ -68,14 +68,22 @@ pub(crate) struct Waiter<'a> {
 }
 
 impl Waiters {
+    /// Whether the line is full, but its callers can't fill the lock. Only a node can then say that the lock is full.
+    pub(crate) fn may_have_room(&self, request: &Acquire, terms: &AcquireTerms) -> bool {
+        holders_max(request, terms).is_none_or(|holders| holders > AT_NODES_MAX)
+            && self.lines().get(&Key::of(request, terms)).is_some_and(|line| line.callers >= AT_NODES_MAX)
+    }
+
     /// Returns at the caller's turn, or else at the end of its wait: only a node can say that the lock is held.
     pub(crate) async fn until_turn(
         &self,
         request: &Acquire,
         terms: &AcquireTerms,
         holds: Option<&OwnHolds>,
+        waited: Duration,
     ) -> Waiter<'_> {
-        let wait_end = request.wait.length().and_then(|length| Instant::now().checked_add(length));
+        let wait_left = request.wait.length().map(|length| length.saturating_sub(waited));
+        let wait_end = wait_left.and_then(|left| Instant::now().checked_add(left));
         let key = Key::of(request, terms);
         let turns = self.join(&key);
         let turn = Arc::clone(&turns).try_acquire_owned().ok();
@@ -188,6 +196,16 @@ impl Key {
     }
 }
 
+/// An upper bound on the callers with this request that hold at once, if there is one. Those with one owner or request id
+/// share their hold.
+fn holders_max(request: &Acquire, terms: &AcquireTerms) -> Option<usize> {
+    if request.owner.is_some() || request.request_id.is_some() {
+        return None;
+    }
+    let limit = usize::try_from(terms.share().limit()?).ok()?;
+    limit.checked_mul(terms.any_of.as_ref().map_or(1, Vec::len))
+}
+
 #[cfg(test)]
 mod tests {
     use futures::future::join_all;
@@ -200,10 +218,11 @@ mod tests {
         let waiters = Waiters::default();
         let request = Acquire { name: "a".into(), wait: Wait::Forever, ..Acquire::default() };
         let terms = AcquireTerms::default();
-        let stalled = join_all((0..AT_NODES_MAX).map(|_| waiters.until_turn(&request, &terms, None))).await;
+        let until_turn = || waiters.until_turn(&request, &terms, None, Duration::ZERO);
+        let stalled = join_all((0..AT_NODES_MAX).map(|_| until_turn())).await;
         stalled[0].note_request(POLL_MAX);
         let start = Instant::now();
-        waiters.until_turn(&request, &terms, None).await;
+        until_turn().await;
         assert_eq!(start.elapsed().as_secs(), 15);
         drop(stalled);
         assert!(waiters.lines().is_empty());

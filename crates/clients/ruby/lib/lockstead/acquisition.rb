@@ -26,7 +26,7 @@ module Lockstead
       @keep = keep
       @self_wait = SelfWait.new
       @holds = CallerHolds.header(@cluster) if @wait.positive?
-      @ticket = Ticket.new(@cluster.admission)
+      @ticket = Ticket.new(@cluster.admission, may_skip: terms.holders_max > Waiters::AT_NODES_MAX)
       @bell = Bell.new
       @mutex = Mutex.new
       @pid = Process.pid
@@ -59,13 +59,22 @@ module Lockstead
     private
 
     # Runs the block in the background, once the client has a place for it. The time until then counts as waiting.
+    #
+    # If the callers ahead can't fill the lock, only a node can say that it is full. So a caller asks before it queues.
     def in_turn
       @start = Lockstead.now
       wait_end = @start + @wait
       key = @fields.values_at(*Waiters::KEY) if @wait.positive?
-      @ticket.run(wait_end + @cluster.timeout, key:, wait_end:, holds: @holds) do |give_up|
-        @give_up = give_up
-        yield
+      begin
+        @ticket.run(wait_end + @cluster.timeout, key:, wait_end:, holds: @holds) do |give_up|
+          @give_up = give_up
+          yield
+        end
+      rescue Held, Refused
+        raise unless @ticket.skipped?
+
+        @ticket = Ticket.new(@cluster.admission)
+        retry
       end
     end
 
@@ -96,7 +105,7 @@ module Lockstead
 
       wait_for_release if @terms.owner
       check_keep
-      queued = @start..(@start + @wait)
+      queued = @start..(@ticket.skipped? ? @start : @start + @wait)
       repeat_release while ask_until_granted(queued) && late_release?
       @grant
     ensure

@@ -40,6 +40,7 @@ module Lockstead
     end
 
     def queue? = synchronize { !@queue.empty? }
+    def full? = synchronize { !room? }
     def empty? = synchronize { @placed.empty? }
 
     private

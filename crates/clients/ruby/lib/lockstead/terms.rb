@@ -44,6 +44,13 @@ module Lockstead
     def permits = @permits || 1
     def limit = @shared ? Float::INFINITY : @limit || 1
 
+    # An upper bound on the callers with these terms that hold at once. Those with one owner share their hold.
+    def holders_max
+      return Float::INFINITY if owner
+
+      pool? ? limit * names.size : limit
+    end
+
     # The fields of the request. Unused ones are left out, because older nodes refuse them.
     def fields
       locks = names.size == 1 ? { name: } : { names: }

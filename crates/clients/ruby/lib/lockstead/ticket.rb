@@ -14,8 +14,10 @@ module Lockstead
     # suspended. With short naps, a thousand callers would take the CPU from those that have a place.
     NAP = 5
 
-    def initialize(admission)
+    # With +may_skip+, an acquire doesn't queue if the line of its lock is full: see +skipped?+.
+    def initialize(admission, may_skip: false)
       @admission = admission
+      @may_skip = may_skip
       @line = admission.acquires
       @pid = Process.pid
       @mutex = Mutex.new
@@ -24,18 +26,18 @@ module Lockstead
 
     # As Background.run, once there is a place. Raises Unavailable if there is none shortly before +give_up+.
     #
-    # The time in which the program is blocked doesn't count, so the block gets the new time to give up. An acquire that
+    # The time that the LagMeter excuses doesn't count, so the block gets the new time to give up. An acquire that
     # may wait has the +key+ of its line among the Waiters, a +wait_end+, and the list of its caller's +holds+.
     def run(give_up, key: nil, wait_end: nil, holds: nil)
       @key = key
       @holds = holds if holds&.match?(/\d/)
       errand = Errand.new do
-        yield give_up + blocked_since(@blocked_at_arrival)
+        yield give_up + excused
       ensure
         close
       end
       unless Background.run { enter(errand) }
-        await_turn(errand, wait_end) if key
+        await_turn(errand, wait_end) if key && !skipped?
         await_place(errand, give_up)
       end
       errand.value
@@ -43,6 +45,9 @@ module Lockstead
 
     # Whether the client had many acquires open when this one came.
     def busy? = @busy
+
+    # Whether the acquire has gone past the full line of its lock. It must not wait at a node then.
+    def skipped? = @skipped
 
     # Starts the clock. A wait for an earlier release is no slow answer.
     def begin_request
@@ -54,7 +59,10 @@ module Lockstead
     def begin_wait = @line.leave(self)
 
     # Keeps the trouble for the callers that are turned away.
-    def note_trouble(trouble) = @admission.trouble = trouble
+    def note_trouble(trouble)
+      @admission.trouble = trouble
+      @admission.lag.note_trouble
+    end
 
     # Gives up the place, because the lock was granted or found held.
     def note_answer(answer = nil)
@@ -62,6 +70,7 @@ module Lockstead
         @admission.limit.note_grant(answer.body) if answer && !answer.code
         @admission.limit.note_answer(@began, Lockstead.now, queued:, blocked: blocked_since(@blocked_at_request))
         @admission.trouble = nil
+        @admission.lag.note_answer
       end
     end
 
@@ -77,11 +86,16 @@ module Lockstead
     private
 
     def blocked_since(reading) = reading ? @admission.lag.blocked - reading : 0
+    def excused = @blocked_at_arrival ? @admission.lag.excused_since(@blocked_at_arrival) : 0
 
     # Performs the errand if it need not queue, and returns whether it has.
     def enter(errand)
       @busy = @admission.add(self)
-      return false if @key && !@admission.waiters.enter(@key, self) { take_turn(errand) }
+      if @key && @may_skip
+        @skipped = !@admission.waiters.try_enter(@key, self)
+      elsif @key
+        return false unless @admission.waiters.enter(@key, self) { take_turn(errand) }
+      end
       return false unless ask_for_place(errand)
 
       errand.call
@@ -133,7 +147,7 @@ module Lockstead
 
     def await_place(errand, give_up)
       leave_at = [give_up - ANSWER_TIME, Lockstead.now + Admission::QUEUE_TIME_MIN].max
-      return if ends_before?(errand) { leave_at + blocked_since(@blocked_at_arrival) }
+      return if ends_before?(errand) { leave_at + excused }
 
       Background.run { turn_away }
       ends_before?(errand) { Float::INFINITY } # It has a place.

@@ -16,8 +16,9 @@ module Lockstead
       @passes_by_pid = {}
     end
 
-    # As the methods of Line, for the line of this +key+.
+    # As the methods of Line, for the line of this +key+. +try_enter+ never queues.
     def enter(key, member, &admit) = with_line(key) { |line| line.enter(member) { admit.call } }
+    def try_enter(key, member) = with_line(key) { |line| !line.full? && line.enter(member) }
     def withdraw(key, member) = with_line(key) { |line| line.withdraw(member) }
 
     def leave(key, holds, member)
