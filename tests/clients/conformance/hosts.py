@@ -2,6 +2,7 @@
 
 import os
 import signal
+import threading
 import time
 
 import pytest
@@ -9,10 +10,11 @@ import pytest
 from tests.clients.conformance.answers import ACQUIRE
 from tests.clients.conformance.deadlines import client_of_a_leader
 from tests.clients.conformance.names import Disguise
-from tests.clients.conformance.overload import BURSTING, asked_for, needs_many_callers, paused_link
+from tests.clients.conformance.overload import BURSTING, FIRST_LIMIT, asked_for, needs_many_callers, paused_link
 from tests.clients.conformance.registry import case, not_for
+from tests.clients.conformance.setting import Setting
 from tests.support.expect import FENCE, above, between, eventually, expect
-from tests.support.messages import Request
+from tests.support.messages import Request, Response
 
 # So many callers of one client may wait for one lock at the nodes.
 WAITERS_MAX = 128
@@ -20,6 +22,7 @@ CROWD = WAITERS_MAX + 12
 
 # Hundreds of connections through this process's proxies would make the cases beside them late.
 with_a_crowd = pytest.mark.full
+needs_an_event_loop = not_for("go", "java", "python", "ruby", because="its callers share no event loop")
 
 
 def queue_length(t, name):
@@ -45,9 +48,26 @@ def a_call_that_is_under_way_at_a_fork_goes_on_in_the_parent_only(t):
 
 @case
 @needs_many_callers
-@not_for("go", "java", "python", "ruby", because="its callers share no event loop")
+@needs_an_event_loop
 def callers_that_block_their_event_loop_are_not_turned_away(t):
     expect(t.client()("burst", prefix=f"{t.lock()}/", count=100, block=0.2, ttl=300), done=100)
+
+
+@case
+@needs_many_callers
+@needs_an_event_loop
+def callers_that_block_their_event_loop_outlast_a_dead_node_and_a_failover(t: Setting) -> None:
+    dead, link = t.link(), t.link()
+    dead.close()
+    client = t.client(f"{dead.url},{link.url}", timeout=15)
+    expect(client("get", name=t.lock()), fences=[])
+    client.begin("burst", prefix=f"{t.lock()}/", count=400, block=0.1, ttl=300)
+    # By then the callers have blocked the loop for longer than the timeout.
+    eventually("most callers were sent", lambda: len(set(asked_for(link))) > 250, within=90)
+    link.refuse(503, code="no_leader", message="there is an election")
+    eventually("an acquire is refused", lambda: link.refused > 0, within=60)
+    link.serve()
+    expect(client.answer(), unsent=0)
 
 
 @case
@@ -64,6 +84,30 @@ def the_time_in_which_a_program_is_stopped_does_not_count_against_its_queued_cal
     time.sleep(15)
     client.go_on()
     expect(client.answer(), unsent=0)
+
+
+@case
+@needs_many_callers
+def an_outage_does_not_stretch_the_timeout_of_a_program_that_is_mostly_blocked(t: Setting) -> None:
+    timeout = 20
+    link = t.link()
+    client = t.client(link.url, timeout=timeout)
+    expect(client("get", name=t.lock()), fences=[])
+    link.refuse(503, code="no_leader", message="there is no quorum")
+    with BURSTING:
+        # These callers keep all places.
+        client("burst", prefix=f"{t.lock()}/", count=2 * FIRST_LIMIT, wait=300, background=True)
+        eventually("all places are taken", lambda: len(set(asked_for(link))) >= FIRST_LIMIT, within=60)
+        eventually("an acquire is repeated", lambda: len(asked := asked_for(link)) > len(set(asked)))
+    client.begin("lock", name=t.lock())
+    blocked_until = time.monotonic() + 1.5 * timeout
+    while time.monotonic() < blocked_until:
+        time.sleep(0.1)
+        client.stop()
+        time.sleep(3)
+        client.go_on()
+    expect(client.answer(within=timeout / 2), error="unavailable")
+    t.kill(client)
 
 
 @case
@@ -107,15 +151,54 @@ def a_waiter_that_never_had_its_turn_is_refused_only_by_a_node(t):
     held = t.cluster.hold(f"{t.lock()}/0")
     terms = {"shared": True}
     with BURSTING:
-        client("burst", prefix=f"{t.lock()}/", count=WAITERS_MAX, locks=1, wait=300, background=True, **terms)
-        eventually("the crowd waits", lambda: queue_length(t, held["name"]) == WAITERS_MAX, within=60)
+        client("burst", prefix=f"{t.lock()}/", count=CROWD, locks=1, wait=300, background=True, **terms)
+        eventually("the crowd waits", lambda: queue_length(t, held["name"]) >= WAITERS_MAX, within=60)
         expect(client("cancel", name=held["name"], wait=100, after=0.2, **terms), cancelled=True)
         expect(client("lock", name=held["name"], wait=0.5, ttl=77, **terms), error="held", fences=[held["fence"]])
-        for request in link.requests:
-            for late in filter(lambda each: each.get("ttl_ms") == 77_000, request.acquires):
-                expect(late, wait_ms=between(0, 2), queued_ms=above(490))
+        late = [each for request in link.requests for each in request.acquires if each.get("ttl_ms") == 77_000]
+        expect({"wait_ms": max(each.get("wait_ms", 0) for each in late)}, wait_ms=between(0, 2))
+        expect(late[-1], queued_ms=above(490))
+        # A place that the leader kept for a caller in the client's queue would hold up other waiters.
+        expect({"at_the_node": queue_length(t, held["name"])}, at_the_node=between(1, WAITERS_MAX))
         t.cluster.release(held)
-        expect(client("join"), done=WAITERS_MAX)
+        expect(client("join"), done=CROWD)
+
+
+def expect_room_beside_a_full_line(t: Setting, prefix: str, **terms: object) -> None:
+    link, resumed = t.link(), threading.Event()
+
+    def delay_waits(request: Request) -> Response:
+        if request.fields.get("wait_ms"):
+            resumed.wait(120)
+        return link.forward(request)
+
+    link.rule = delay_waits
+    client = t.client(link.url, timeout=60)
+    held = t.cluster.hold(f"{prefix}0")
+
+    def waiting() -> set[str]:
+        return {request.fields["request_id"] for request in link.requests if request.fields.get("wait_ms")}
+
+    client("burst", prefix=prefix, count=WAITERS_MAX, locks=1, wait=300, background=True, **terms)
+    eventually("the crowd waits", lambda: len(waiting()) == WAITERS_MAX, within=60)
+    t.cluster.release(held)
+    # The places that the leader has kept for the crowd may be in the way at first.
+    expect(t.client()("lock", name=held["name"], wait=60, **terms), fence=FENCE)
+    client.begin("lock", name=held["name"], wait=300, **terms)
+    expect(client.answer(within=30), fence=above(held["fence"]))
+    t.kill(client)
+    resumed.set()
+
+
+@case
+@needs_many_callers
+@with_a_crowd
+def a_lock_that_has_room_is_granted_although_the_line_of_its_waiters_is_full(t: Setting) -> None:
+    with BURSTING:
+        expect_room_beside_a_full_line(t, f"{t.lock()}/shared/", shared=True)
+        expect_room_beside_a_full_line(t, f"{t.lock()}/semaphore/", limit=2 * WAITERS_MAX)
+        if t.language != "rust":  # Its guards have no owner.
+            expect_room_beside_a_full_line(t, f"{t.lock()}/owner/", owner="me")
 
 
 @case
