@@ -48,3 +48,17 @@ fn a_leader_that_stops_hands_over_to_a_node_that_may_vote() {
     assert_eq!(cluster.leader_among(&[votes, mute]), votes);
     take(&cluster.api(votes), "L", secs(1));
 }
+
+#[test]
+fn the_counter_of_holds_leaves_out_what_a_node_replays_or_catches_up_with() {
+    let mut cluster = Cluster::start(1);
+    take(&cluster.api(1), "before", secs(600));
+    assert_eq!(cluster.api(1).metric("holds_total"), Some(1.0));
+    cluster.kill_and_restart(1);
+    cluster.add_node();
+    take(&cluster.api(1), "after", secs(600));
+    for api in cluster.apis() {
+        insist(&[api], secs(10), |api| api.read("/v1/locks/list")).must_be_ok();
+        assert_eq!(api.metric("holds_total"), Some(1.0));
+    }
+}

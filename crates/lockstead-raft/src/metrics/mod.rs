@@ -46,6 +46,7 @@ const REFUSAL_CODES: [&str; 8] = [
 #[derive(Clone, Debug)]
 pub(crate) struct ReplicaMetrics {
     grants: Counter,
+    pub(crate) holds: Counter,
     refusals: Family<[(&'static str, &'static str); 1], Counter>,
     wait_seconds: Histogram,
     hold_seconds: Histogram,
@@ -108,6 +109,7 @@ impl ReplicaMetrics {
         }
         Self {
             grants: Counter::default(),
+            holds: Counter::default(),
             refusals,
             wait_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 14)),
             hold_seconds: Histogram::new(exponential_buckets(0.001, 4.0, 14)),
@@ -189,6 +191,7 @@ impl ReplicaMetrics {
 
     pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register("grants", "Locks granted, renewed and repeated grants included", self.grants.clone());
+        registry.register("holds", "New holds of the whole cluster since this node started", self.holds.clone());
         registry.register("refusals", "Requests refused, by code", self.refusals.clone());
         let text = "Time that the holder of each new hold had waited, unless it was a standby";
         registry.register_with_unit("wait", text, Unit::Seconds, self.wait_seconds.clone());

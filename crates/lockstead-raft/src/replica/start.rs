@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
+use prometheus_client::metrics::counter::Counter;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -159,7 +159,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     let identity = Arc::new(identity);
     let history = archive::load(&host, &identity, config.history_bytes).await;
     machine.lock().feed.begin_history(history);
-    let card = card(&host, &identity, &log, &machine).await?;
+    let card = card(&host, &identity, &log, &machine);
     let own = Member { peer: config.advertise_peer.clone(), api: config.advertise_api.clone(), ..Member::default() };
     let may_vote = MayVote::new(identity.node_id(), own, stop_reason.clone());
     let judged = may_vote.clone();
@@ -182,6 +182,8 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     });
     // openraft has now replayed what this node had applied before its start, so later events are new.
     machine.lock().feed.begin_lock_log(lock_log);
+    let start_point = StartPoint::default();
+    count_holds(&machine, &log, start_point.clone(), metrics.holds.clone());
     // The first read of the table's orders sorts all holds, which must not hold up a node that serves.
     machine.with(Machine::next_snapshot_index);
     network.dial_after(admission(&raft));
@@ -196,7 +198,6 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         beat: Beat::start(),
         is_just_recovered: identity.is_recovered() && has_first_membership(&raft),
         contacts: Contacts::default(),
-        start_point: StartPoint::default(),
         stand_back: StandBack::default(),
         priorities: Priorities::new(card.node_id, config.leader_priority),
         stuck: watch::Sender::new(false),
@@ -212,11 +213,22 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         machine,
         dialer,
         may_vote,
+        start_point,
         metrics,
         stop_reason,
         stopping,
         tasks,
     })
+}
+
+/// Counts the grants that are made after this node's start. Those that it replays or catches up with are no news.
+fn count_holds(machine: &StateMachine, log: &LogStore, start_point: StartPoint, holds: Counter) {
+    let stored = log.last().map_or(0, |last| last.index());
+    machine.lock().on_grants = Box::new(move |index, grants| {
+        if start_point.index().is_some_and(|committed| index > committed.max(stored)) {
+            holds.inc_by(grants);
+        }
+    });
 }
 
 async fn open_data_dir(
@@ -318,17 +330,13 @@ fn admission(raft: &Raft) -> impl Fn(NodeId) -> BoxFuture<'static, ()> + Send + 
 }
 
 /// The identity of this process, and the state of its log at the start.
-async fn card(host: &Host, identity: &Identity, log: &LogStore, machine: &StateMachine) -> Result<NodeCard, OpenError> {
-    let refused = |source| OpenError::Io { path: identity.log_dir(), source };
-    let mut log = log.clone();
-    let last_log = log.get_log_state().await.map_err(refused)?.last_log_id;
-    let vote = log.read_vote().await.map_err(refused)?;
+fn card(host: &Host, identity: &Identity, log: &LogStore, machine: &StateMachine) -> NodeCard {
     // A snapshot is synced before the log behind it is purged, so after a crash it may be ahead of the log.
-    let last_log = last_log.max(machine.with(|state| state.last_applied));
-    let opened = Position::new(vote.as_ref(), last_log.as_ref());
+    let last_log = log.last().max(machine.with(|state| state.last_applied));
+    let opened = Position::new(log.vote().as_ref(), last_log.as_ref());
     let process = host.entropy.u64();
     let (node_id, incarnation, starts) = (identity.node_id(), identity.incarnation(), identity.starts());
-    Ok(NodeCard { node_id, incarnation, starts, process, opened })
+    NodeCard { node_id, incarnation, starts, process, opened }
 }
 
 fn dialer(

@@ -86,6 +86,16 @@ impl LogStore {
         self.backend.tail().witness() == Witness::default()
     }
 
+    /// The newest vote, which may not be synced yet.
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        self.backend.tail().vote
+    }
+
+    /// The log id of the last entry, which may be purged or not synced yet.
+    pub(crate) fn last(&self) -> Option<LogId> {
+        self.backend.tail().last()
+    }
+
     /// The last log id purged.
     pub(crate) fn purged(&self) -> Option<LogId> {
         self.backend.tail().purged()
@@ -160,7 +170,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.backend.tail().vote)
+        Ok(self.vote())
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {

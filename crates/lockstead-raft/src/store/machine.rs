@@ -44,12 +44,16 @@ pub(crate) struct StateMachine {
     fault: Arc<OnceLock<String>>,
 }
 
+/// Is told the index of each entry that is applied, and the number of its grants.
+pub(crate) type OnGrants = Box<dyn Fn(u64, u64) + Send>;
+
 /// The state that results from the entries applied so far.
 pub(crate) struct Machine {
     /// The locks.
     pub(crate) table: Table,
     /// The latest changes of the locks.
     pub(crate) feed: Feed,
+    pub(crate) on_grants: OnGrants,
     /// The last entry applied.
     pub(crate) last_applied: Option<LogId>,
     /// The last membership applied.
@@ -156,6 +160,7 @@ impl Machine {
         Self {
             table: Table::default(),
             feed,
+            on_grants: Box::new(|_, _| {}),
             last_applied: None,
             membership: StoredMembership::default(),
             built_at: 0,
@@ -234,6 +239,7 @@ impl Machine {
 
     fn apply_records(&mut self, log_id: LogId, bytes: &BatchBytes) -> io::Result<Applied> {
         let (index, term) = (log_id.index(), log_id.committed_leader_id().term);
+        let grants_before = self.table.grants_applied();
         let applied = if !self.is_complete() {
             self.table.apply_encoded(index, term, &bytes.0)
         } else if index <= self.far_upto {
@@ -242,6 +248,7 @@ impl Machine {
         } else {
             self.table.apply_with_events(index, term, &bytes.0, &mut |time, event| self.feed.push(time, event))
         };
+        (self.on_grants)(index, self.table.grants_applied() - grants_before);
         applied.map_err(|error| {
             let why = format!("log entry {log_id} cannot be applied: {error}");
             io::Error::new(io::ErrorKind::InvalidData, why)

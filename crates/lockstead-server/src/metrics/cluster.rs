@@ -37,11 +37,8 @@ impl<N: Node> Collector for ClusterMetrics<N> {
         let mut gauges = Gauges(encoder);
         gauges.readiness(&readiness)?;
         gauges.node(&view)?;
-        if let Ok((fence, holds)) = self.node.read_now(|table| (table.last_fence().0, table.grants_applied())) {
+        if let Ok(fence) = self.node.read_now(|table| table.last_fence().0) {
             gauges.gauge("last_fence", "The highest fencing token granted.", fence)?;
-            let text = "New holds of the whole cluster that this node has applied.";
-            let mut counter = gauges.0.encode_descriptor("holds", text, None, MetricType::Counter)?;
-            counter.encode_counter::<[(&str, &str); 0], _, u64>(&holds, None)?;
         }
         let others: BTreeSet<_> = self.node.other_clusters().into_values().map(|id| id.0).collect();
         gauges.gauge("other_clusters", "Separate clusters that answer at the addresses in --join.", others.len())?;
