@@ -168,6 +168,7 @@ impl From<OpenError> for Failure {
                 Exit::Usage
             }
             OpenError::Io { source, .. } if is_wrong_path(source.kind()) => Exit::Usage,
+            OpenError::Stopped(reason) => reason.into(),
             OpenError::Io { .. } => Exit::DiskFailure,
         };
         Self::new(exit, error)
@@ -185,7 +186,7 @@ impl From<&StopReason> for Exit {
             StopReason::Storage(_) => Self::DiskFailure,
             StopReason::Removed(_) => Self::Removed,
             StopReason::Moved(_) => Self::Usage,
-            StopReason::Identity(_) => Self::IdentityRefused,
+            StopReason::Identity(_) | StopReason::Diverged(_) => Self::IdentityRefused,
             StopReason::Fatal(_) => Self::Internal,
         }
     }

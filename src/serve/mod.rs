@@ -352,8 +352,9 @@ impl Node {
                 self.stop().await;
                 Err(failure)
             }
-            // After a failed sync nothing may be written any more, so the process exits without running destructors.
-            End::Stopped(reason @ (StopReason::Storage(_) | StopReason::Fatal(_))) => {
+            // Nothing may be written after a failed sync, and nothing served from a log that differs. So the process
+            // exits without running destructors.
+            End::Stopped(reason @ (StopReason::Storage(_) | StopReason::Diverged(_) | StopReason::Fatal(_))) => {
                 say(&reason.to_string());
                 Exit::from(&reason).now()
             }

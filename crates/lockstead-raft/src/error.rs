@@ -74,6 +74,9 @@ pub enum OpenError {
         /// What it may say.
         allowed: String,
     },
+    /// The node has stopped before, for a reason that a new start doesn't end. The exit code is that of the reason.
+    #[error(transparent)]
+    Stopped(StopReason),
     /// The disk refuses (exit 11).
     #[error("{path}: {source}")]
     Io {
@@ -171,6 +174,11 @@ pub enum StopReason {
     /// Its identity was refused by its cluster (exit 13).
     #[error("the identity of this node was refused: {0}")]
     Identity(String),
+    /// Its committed log differs from the leader's (exit 13).
+    #[error(
+        "this node's committed log differs from the leader's, as after disks were put back to snapshots: {0}. Keep this node's data, and see \"Logs that differ\" in the runbooks"
+    )]
+    Diverged(String),
     /// Anything else that must not go on.
     #[error("{0}")]
     Fatal(String),

@@ -48,8 +48,8 @@ Exit codes:
   10  damaged data
   11  the disk is full, or has failed
   12  the node was removed from its cluster
-  13  the cluster refuses this node: its data is old or another node's, or its
-      --node-id was used before
+  13  the node's data is old, another node's or differs from the leader's log,
+      or its --node-id was used before
   14  another process uses the data directory
   69  the address to listen on isn't this host's (perhaps the network is not up)
   70  internal error";

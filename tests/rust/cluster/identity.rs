@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use lockstead_chaos::process::isolated;
+use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -11,7 +12,7 @@ use crate::harness::api::Api;
 use crate::harness::clock::{eventually, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::locker::{Held, insist, take, take_from_any};
-use crate::harness::node::Node;
+use crate::harness::node::{LOCKSTEAD, Node};
 use crate::harness::ports::free_address;
 use crate::harness::proxy::Mode;
 
@@ -266,6 +267,39 @@ fn a_copy_that_lacks_what_was_acknowledged_is_refused_though_its_start_is_a_new_
     assert!(!cluster.node(3).api().is_ready());
     let alive = cluster.apis_without(3);
     insist(&alive, secs(10), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
+}
+
+#[test]
+fn a_node_whose_committed_log_differs_from_the_leaders_exits_and_can_be_recovered() {
+    let mut cluster = Cluster::start(3);
+    let earlier = [1, 2].map(|id| (id, copy_while_up(&mut cluster, id)));
+    for number in 0..10 {
+        write_on(&cluster, &format!("lost-{number}"));
+    }
+    insist(&[cluster.api(3)], secs(10), |api| api.read("/v1/locks/list")).must_be_ok();
+    let view = cluster.api(3).cluster().unwrap();
+    cluster.node(3).signal(Signal::TERM);
+    cluster.node(3).wait_for_exit(secs(30));
+    cluster.each(&[1, 2], Node::kill);
+    for (id, copied) in &earlier {
+        put_back(copied, &mut cluster, *id);
+        cluster.node(*id).start();
+    }
+    let others = cluster.apis_without(3);
+    let held = take_from_any(&others, "L", secs(600));
+
+    cluster.node(3).start();
+    let status = cluster.node(3).wait_for_exit(secs(30));
+    let output = cluster.node(3).output();
+    assert_eq!(status.code(), Some(IDENTITY_REFUSED), "{output}");
+    assert!(output.contains("Keep this node's data, and see \"Logs that differ\""), "{output}");
+    insist(&others, secs(10), |api| api.renew("L", &held.token, 60_000)).must_be_ok();
+
+    let (dir, id) = (cluster.node(3).dir.to_str().unwrap(), view.body["cluster_id"].as_str().unwrap());
+    let recovered = isolated(LOCKSTEAD).args(["recover", "--data-dir", dir, "--confirm", id]).output().unwrap();
+    let recovered = String::from_utf8(recovered.stdout).unwrap();
+    let entries = recovered.split_once("from all ").unwrap().1.split(' ').next().unwrap();
+    assert!(entries.parse::<u64>().unwrap() >= view.number("last_log"), "{recovered}");
 }
 
 #[test]

@@ -14,10 +14,12 @@
 //! - `term` follows one term in which this node leads.
 //! - `may_vote` lets this node vote only while the other voters accept its identity.
 //! - `known_commit` keeps a node that has just started from electing a log that lacks committed entries.
+//! - `divergence` stops a node whose committed log differs from the leader's.
 //! - `complaints` limits the log lines about peers that refuse this node's connection.
 
 mod complaints;
 mod contact;
+mod divergence;
 mod election;
 mod known_commit;
 mod leader_contact;
@@ -33,6 +35,7 @@ mod term;
 mod timing;
 
 pub(crate) use contact::{Contacts, members, silent};
+pub(crate) use divergence::{Divergence, Finding};
 pub(crate) use election::{Elections, StandBack, resign};
 pub(crate) use known_commit::KnownCommit;
 pub(crate) use leader_contact::LeaderContact;

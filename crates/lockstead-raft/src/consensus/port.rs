@@ -3,9 +3,11 @@
 use lockstead_core::Incarnation;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{
-    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteResponse,
 };
 
+use super::divergence::Divergence;
 use super::known_commit::KnownCommit;
 use super::leader_contact::{LeaderCall, LeaderContact};
 use super::may_vote::MayVote;
@@ -23,6 +25,7 @@ pub(crate) struct RaftHandle {
     pub(crate) incarnation: Incarnation,
     pub(crate) may_vote: MayVote,
     pub(crate) known_commit: KnownCommit,
+    pub(crate) divergence: Divergence,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) start_point: StartPoint,
 }
@@ -42,11 +45,14 @@ impl RaftPort for RaftHandle {
     fn may_vote(&self) -> bool {
         let is_member =
             || member(&self.raft, *self.raft.node_id()).is_some_and(|me| me.incarnation == self.incarnation);
-        self.may_vote.votes() && is_member()
+        self.may_vote.votes() && is_member() && !self.divergence.is_found()
     }
 
     async fn append(&self, rpc: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, String> {
         let until_answered = self.note_leader_call(&rpc.vote);
+        if let Some(log_id) = self.divergence.check_append(&rpc).await? {
+            return Ok(Err(AppendError::Conflict { log_id, hint: None }));
+        }
         if until_answered.is_some() {
             self.start_point.note_commit(&rpc.vote, rpc.leader_commit.as_ref());
         }
@@ -84,6 +90,7 @@ impl RaftPort for RaftHandle {
 
     async fn install_snapshot(&self, vote: Vote, snapshot: Snapshot) -> Result<SnapshotResponse<TypeConfig>, String> {
         let _until_answered = self.note_leader_call(&vote);
+        self.divergence.check_snapshot(vote, &snapshot.meta).await?;
         self.raft.install_full_snapshot(vote, snapshot).await.map_err(|error| error.to_string())
     }
 

@@ -167,6 +167,11 @@ impl Identity {
         home_dir(&self.dir, self.home.as_deref()).join(SNAPSHOT_DIR)
     }
 
+    /// The file that says why this log can't follow its cluster's leader. A recovery leaves it behind with the log.
+    pub(crate) fn divergence_file(&self) -> PathBuf {
+        home_dir(&self.dir, self.home.as_deref()).join("log-differs")
+    }
+
     /// The file of the history. Versions that don't know it leave it alone.
     pub(crate) fn history_file(&self) -> PathBuf {
         self.dir.join("history")

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use lockstead_core::NodeId;
 
+use crate::consensus::Finding;
 use crate::error::OpenError;
 use crate::host::Host;
 use crate::identity::Identity;
@@ -26,6 +27,7 @@ impl DataDir {
         on_fault: OnFault,
     ) -> Result<Self, OpenError> {
         let identity = Identity::open_on(host, path, node_id)?;
+        Finding::check_none_in(&*host.files, identity.divergence_file())?;
         let log = open_log(host, &identity, metrics, on_fault)?;
         let machine = StateMachine::open(host.clone(), &identity.snapshot_dir(), log.clone(), identity.cluster_cell())?;
         Ok(Self { identity, log, machine })

@@ -16,8 +16,9 @@ use crate::archive::{self, Archive};
 use crate::bugs::Bug;
 use crate::config::ReplicaConfig;
 use crate::consensus::{
-    Contacts, Elections, KnownCommit, LeaderContact, MayVote, MayVoteTask, Priorities, Raft, RaftHandle, RoleChanges,
-    StandBack, StartPoint, Timing, heartbeat_pause, member, membership_id, raft_config, start_raft,
+    Contacts, Divergence, Elections, Finding, KnownCommit, LeaderContact, MayVote, MayVoteTask, Priorities, Raft,
+    RaftHandle, RoleChanges, StandBack, StartPoint, Timing, heartbeat_pause, member, membership_id, raft_config,
+    start_raft,
 };
 use crate::error::{OpenError, StopReason, stop};
 use crate::feed::LockLog;
@@ -298,12 +299,15 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
     let has_leader = move || asked.active_leader().is_some();
     node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone(), node.beat, has_leader));
     let (incarnation, start_point) = (node.card.incarnation, node.start_point.clone());
+    let built_at = node.machine.with(|state| state.built_at);
+    let finding = Finding::new(node.host.files.clone(), node.identity.divergence_file(), node.stop_reason.clone());
     RaftHandle {
         raft: raft.clone(),
         log: node.log.clone(),
         incarnation,
         may_vote: may_vote.clone(),
         known_commit,
+        divergence: Divergence::new(raft.clone(), node.log.clone(), built_at, finding),
         leader_contact,
         start_point,
     }

@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
+use lockstead_api::MemberChange;
 use lockstead_core::{Caller, Fence, HoldOff, Op, WallTime};
 use lockstead_raft::NewLineage;
 use lockstead_raft::sim::MemoryDisk;
 
 use super::*;
+use crate::faults::Damage;
 use crate::workload::{lock, plain_acquire};
-use crate::world::EPOCH_MS;
+use crate::world::{Death, EPOCH_MS};
 
 const ALL: [usize; 3] = [1, 2, 3];
 const YEAR_MS: i64 = 365 * 86_400_000;
@@ -124,4 +127,142 @@ fn a_silent_voter_delays_a_cold_start_only_briefly() {
             stage.take_through(&[1, 2], "a", 1_000, 4_200).await;
         });
     }
+}
+
+const DIFFERS: &str = "committed log differs from the leader's";
+
+fn is_running(stage: &Stage, at: usize) -> bool {
+    stage.world.machine(at).process.is_some()
+}
+
+/// The end of the log, and the snapshots.
+fn stored(stage: &Stage, at: usize) -> ((u64, u64), Vec<Vec<u8>>) {
+    let disk = stage.world.machine(at).disk.clone();
+    (disk.durable().last_entry, disk.snapshots())
+}
+
+/// Writes at least this many entries through node 1.
+async fn write(stage: &Stage, entries: usize) {
+    for _ in 0..entries {
+        let op = Op::Acquire(plain_acquire(lock(&now().to_string()), 100));
+        let _granted = stage
+            .call(1, |node| async move { node.submit(Caller::Trusted, op, Duration::from_secs(5)).await })
+            .await
+            .unwrap();
+    }
+}
+
+async fn compact(stage: &Stage, at: usize) {
+    sleep_ms(1_000).await;
+    stage.call(at, |node| async move { node.snapshot(Duration::from_secs(5)).await }).await.unwrap();
+    sleep_ms(100).await;
+}
+
+/// Puts the nodes 1 and 2 back to before `lost`, and lets them go on without node 3. That is returned, still down.
+async fn fork(stage: &Stage, lost: impl AsyncFnOnce()) -> Damage {
+    stage.world.is_judged.set(false);
+    ALL.into_iter().for_each(|at| stage.let_leave(at));
+    let earlier = snapshot(stage, &[1, 2]);
+    lost().await;
+    let latest = stage.kill(&[3]);
+    roll_back(stage, &earlier, 100).await;
+    stage.until("two nodes work", 10_000, || stage.is_ready(1) && stage.is_ready(2)).await;
+    latest
+}
+
+/// Node 3 stops at each start, without a change to its data. The others go on.
+async fn check_latest_stops(stage: &Stage, latest: Damage) {
+    let before = stored(stage, 3);
+    stage.heal(latest);
+    for _ in 0..2 {
+        stage.world.start(3);
+        stage.until("node 3 stops", 5_000, || !is_running(stage, 3) || stage.is_ready(3)).await;
+        assert!(!is_running(stage, 3) && Stage::has_logged(3, DIFFERS));
+        assert!(stored(stage, 3) == before);
+        write(stage, 1).await;
+    }
+}
+
+#[test]
+fn a_node_with_the_latest_snapshot_stops_whether_the_second_history_is_shorter_or_longer() {
+    for second_history in [0, 20, 100] {
+        play(Plan::plain(3), async move |stage| {
+            let latest = fork(&stage, async || write(&stage, 20).await).await;
+            write(&stage, second_history).await;
+            check_latest_stops(&stage, latest).await;
+        });
+    }
+}
+
+#[test]
+fn a_node_that_stops_for_its_history_keeps_its_uncommitted_tail() {
+    // On a long link, the leader has several entries in flight.
+    play(Plan { latency_ms: 40, ..Plan::plain(3) }, async |stage| {
+        stage.insist_on(1, MemberChange::Lead { to: Some(3) }).await;
+        let latest = fork(&stage, async || {
+            while stage.view(3).committed < 13 {
+                write(&stage, 1).await;
+            }
+            let cut = stage.isolate(&[3]);
+            let ask = async |number: u64| {
+                sleep_ms(number * 30).await;
+                let _unknown = stage.ask(Call::to(3, 100), &stage.wish(&number.to_string(), 1_000, 0)).await;
+            };
+            join_all((0..8).map(ask)).await;
+            let view = stage.view(3);
+            assert!((view.committed + 1..=view.last_log).contains(&15), "{view:?}");
+            stage.world.stop(3, Death::Kill);
+            stage.heal(cut);
+        })
+        .await;
+        // A new leader with 32 to 47 entries begins its search for a match at entry 15.
+        while stage.view(1).last_log < 34 {
+            write(&stage, 1).await;
+        }
+        stage.insist_on(1, MemberChange::Lead { to: Some(if stage.leader() == 1 { 2 } else { 1 }) }).await;
+        check_latest_stops(&stage, latest).await;
+    });
+}
+
+#[test]
+fn a_second_history_is_found_if_either_side_has_compacted_its_log() {
+    for compacted in [&[3][..], &[1, 2], &[1, 2, 3]] {
+        play(Plan { snapshot_bytes: 1, ..Plan::plain(3) }, async move |stage| {
+            let lost = async || {
+                write(&stage, 20).await;
+                if compacted.contains(&3) {
+                    compact(&stage, 3).await;
+                }
+            };
+            let latest = fork(&stage, lost).await;
+            write(&stage, 100).await;
+            for at in compacted.iter().filter(|at| **at != 3) {
+                compact(&stage, *at).await;
+            }
+            check_latest_stops(&stage, latest).await;
+        });
+    }
+}
+
+#[test]
+fn a_majority_stops_if_a_node_with_a_later_term_and_another_history_comes_to_lead() {
+    play(Plan::plain(3), async |stage| {
+        let lost = async || {
+            write(&stage, 30).await;
+            for to in [2, 3, 2, 3] {
+                stage.insist_on(1, MemberChange::Lead { to: Some(to) }).await;
+            }
+            write(&stage, 1).await;
+        };
+        let latest = fork(&stage, lost).await;
+        write(&stage, 5).await;
+        let (follower, leader) = if stage.leader() == 1 { (2, 1) } else { (1, 2) };
+        let (before, killed) = (stored(&stage, follower), stage.kill(&[leader]));
+        stage.heal(latest);
+        stage.until("the follower stops", 10_000, || !is_running(&stage, follower)).await;
+        stage.heal(killed);
+        stage.until("the former leader stops", 10_000, || !is_running(&stage, leader)).await;
+        assert!(Stage::has_logged(1, DIFFERS) && Stage::has_logged(2, DIFFERS) && is_running(&stage, 3));
+        assert!(stored(&stage, follower).0.0 == before.0.0);
+    });
 }
