@@ -49,6 +49,8 @@ pub(crate) enum Rare {
     Restore,
     Recovery,
     OldCopy,
+    Revert,
+    Divergence,
     ElectionJudged,
     RestartBesideFault,
     GuardExpired,
@@ -60,7 +62,7 @@ pub(crate) enum Rare {
     LateCleanUp,
 }
 
-const NAMED: [(Rare, &str); 53] = [
+const NAMED: [(Rare, &str); 55] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -105,6 +107,8 @@ const NAMED: [(Rare, &str); 53] = [
     (Rare::Restore, "a restore"),
     (Rare::Recovery, "a recovery"),
     (Rare::OldCopy, "an old copy of a disk refused"),
+    (Rare::Revert, "all disks put back"),
+    (Rare::Divergence, "a node that stopped because its log differs"),
     (Rare::ElectionJudged, "an election whose terms were counted"),
     (Rare::RestartBesideFault, "a restart during a lasting fault"),
     (Rare::GuardExpired, "a guard that expired"),

@@ -150,6 +150,12 @@ pub fn inside<T>(replica: &Replica, show: impl FnOnce(Inside<'_>) -> T) -> T {
     })
 }
 
+/// The term of the last entry that a replica has applied. Needs no runtime.
+#[must_use]
+pub fn applied_term(replica: &Replica) -> u64 {
+    replica.node.machine.with(|state| state.last_applied.map_or(0, |log_id| log_id.committed_leader_id().term))
+}
+
 /// The term in which this replica leads, as far as it knows. Needs no runtime.
 #[must_use]
 pub fn leads(replica: &Replica) -> Option<u64> {

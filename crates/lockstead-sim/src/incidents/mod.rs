@@ -3,6 +3,7 @@
 mod disaster;
 mod failovers;
 mod old_copy;
+mod revert;
 
 use std::rc::Rc;
 
@@ -21,12 +22,14 @@ pub(crate) enum Incident {
     Recovery,
     /// The disk of one follower is put back to an old copy.
     OldCopy,
+    /// The disks of all nodes are put back to copies from separate moments.
+    Revert,
     /// One leader after another dies and comes back, while other voters may stay down.
     Failovers,
 }
 
 impl Incident {
-    pub(crate) const ALL: [Self; 4] = [Self::Restore, Self::Recovery, Self::OldCopy, Self::Failovers];
+    pub(crate) const ALL: [Self; 5] = [Self::Restore, Self::Recovery, Self::OldCopy, Self::Revert, Self::Failovers];
 
     /// Returns the workload that goes on afterwards. The clients of a lost cluster end with it.
     pub(crate) async fn play(self, world: &Rc<World>, workload: Workload) -> Workload {
@@ -35,6 +38,7 @@ impl Incident {
         match self {
             Self::Restore => return disaster::restore(world, workload).await,
             Self::Recovery => return disaster::recover(world, workload).await,
+            Self::Revert => return revert::put_all_back(world, workload).await,
             Self::OldCopy | Self::Failovers if voters.len() < 3 => {}
             Self::OldCopy => old_copy::put_back(world).await,
             Self::Failovers => failovers::count_terms(world).await,

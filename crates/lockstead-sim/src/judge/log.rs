@@ -23,6 +23,9 @@ impl Judge {
     /// Takes in the next committed entry.
     pub(super) fn commit(&mut self, entry: LogEntry) {
         self.check_durable(&entry);
+        if !self.judges_records() {
+            return self.commit_unjudged(entry);
+        }
         let LogEntry { index, term, payload } = entry.clone();
         let mut table = self.table().clone();
         self.log.entries.push(entry);
@@ -54,7 +57,7 @@ impl Judge {
         self.log.tables.push(table);
     }
 
-    fn commit_members(&mut self, index: u64, members: Members, table: &mut Table) {
+    pub(super) fn commit_members(&mut self, index: u64, members: Members, table: &mut Table) {
         let before = std::mem::replace(&mut self.log.members, members);
         let Members { voters, all, .. } = &self.log.members;
         if (voters, all) != (&before.voters, &before.all) {

@@ -16,6 +16,7 @@
 //! | `cancels.rs` | the holds of each request id with the cancels that were answered |
 //! | `swaps.rs` | what Redis clients were told, with the swaps that were committed |
 //! | `lineage.rs` | a restored or recovered cluster with the lost one, and each grant with the cluster's beginning |
+//! | `reverts.rs` | the nodes with each other, after their disks were put back |
 //! | `programs/` | what the real client tells its callers, and what it leaves behind, with the log |
 //! | `calm.rs` | the time that due work takes while there is no fault |
 
@@ -34,6 +35,7 @@ mod reads;
 mod replicas;
 mod replies;
 mod requests;
+mod reverts;
 mod swaps;
 mod tries;
 mod wall_clocks;
@@ -62,6 +64,7 @@ use self::replicas::Progress;
 pub(crate) use self::replies::Visit;
 use self::requests::{Abandoned, Asked};
 pub(crate) use self::requests::{LABEL, Request, Serial, label_of, serial_of};
+use self::reverts::Revert;
 use self::swaps::Swaps;
 use self::tries::Tries;
 pub(crate) use self::tries::{TryEnd, TryNumber};
@@ -93,6 +96,7 @@ pub(crate) struct Judge {
     claims: BTreeMap<Serial, Claim>,
     calm: Option<Calm>,
     inheritance: Option<Inheritance>,
+    revert: Option<Revert>,
 }
 
 /// The committed log, and what follows from it. Only `tables` and `events` are computed by the product's code.
@@ -157,6 +161,7 @@ impl Judge {
             claims: BTreeMap::new(),
             calm: None,
             inheritance: None,
+            revert: None,
         }
     }
 

@@ -29,7 +29,9 @@ impl Judge {
 
     pub(crate) fn look_at(&mut self, replica: &Replica, disk: &MemoryDisk, runtime: &Runtime) {
         self.quorums.look_at_disk(replica.id(), disk.durable());
-        self.look_at_table(replica, disk);
+        if !self.is_before_fork(replica) {
+            self.look_at_table(replica, disk);
+        }
         if let Some(term) = sim::leads(replica) {
             self.look_at_leader(replica, term, runtime);
         }
@@ -46,6 +48,7 @@ impl Judge {
         if self.log.entries.is_empty() {
             self.found(sim::inside(replica, |inside| inside.table.clone()));
         }
+        self.find_fork(replica, applied);
         for entry in sim::entries(replica, before.applied.unwrap_or(0) + 1, applied) {
             self.learn(id, entry);
         }
