@@ -31,6 +31,8 @@ const CONNECTION_AGE_MAX: Duration = Duration::from_millis(1_100);
 const ROUND_TRIP_CHANGE_MAX: Duration = Duration::from_millis(10);
 /// A member is lost after it misses this many probes in a row. A busy machine may miss a single one.
 const MISSED_MAX: u32 = 2;
+/// The most callers that are remembered. Members are few, and strangers must not fill the memory.
+const CALLERS_MAX: usize = 4_096;
 
 /// This node's contact with one other member.
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +74,8 @@ impl Contact {
 pub(crate) struct Contacts {
     known: Arc<Mutex<BTreeMap<NodeId, Contact>>>,
     new_poll: Arc<Notify>,
+    /// The nodes that have connected to this process.
+    callers: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 
 impl Contacts {
@@ -81,6 +85,22 @@ impl Contacts {
 
     pub(crate) fn is_lost(&self, id: NodeId) -> bool {
         self.of(id).is_some_and(Contact::is_lost)
+    }
+
+    /// Whether a member has answered the last probe.
+    pub(crate) fn is_reached(&self, id: NodeId) -> bool {
+        self.of(id).is_some_and(|contact| contact.missed == 0)
+    }
+
+    pub(crate) fn has_called(&self, id: NodeId) -> bool {
+        lock(&self.callers).contains(&id)
+    }
+
+    pub(crate) fn note_caller(&self, id: NodeId) {
+        let mut callers = lock(&self.callers);
+        if callers.len() < CALLERS_MAX {
+            callers.insert(id);
+        }
     }
 
     /// Notes that a member has answered a poll on a connection that was open already.

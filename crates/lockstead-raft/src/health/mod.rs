@@ -11,6 +11,7 @@ mod status;
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use lockstead_core::NodeId;
@@ -34,6 +35,7 @@ pub(crate) struct Health {
     /// The moment at which the last successful probe began.
     last_success: watch::Sender<Option<Instant>>,
     started: Instant,
+    was_ready: AtomicBool,
 }
 
 impl Health {
@@ -43,7 +45,8 @@ impl Health {
         leader: Arc<LocalLeader>,
         requests: Arc<Requests>,
     ) -> Self {
-        Self { node, vitals, leader, requests, last_success: watch::Sender::new(None), started: Instant::now() }
+        let (last_success, was_ready) = (watch::Sender::new(None), AtomicBool::new(false));
+        Self { node, vitals, leader, requests, last_success, started: Instant::now(), was_ready }
     }
 
     /// Stops the node when its data is lost. An idle node would find that out only at its next write.

@@ -1,6 +1,7 @@
 //! Readiness: whether requests that come to this node get decided.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lockstead_core::name::PROBE_NAME;
@@ -58,7 +59,24 @@ impl Health {
         if let Some(trouble) = trouble {
             return Err(NotReady::Unhealthy(trouble.to_string()));
         }
-        if self.node.may_vote.votes() { Ok(()) } else { Err(NotReady::Unproven) }
+        if !self.node.may_vote.votes() {
+            return Err(NotReady::Unproven);
+        }
+        self.check_first_readiness()
+    }
+
+    /// A rolling restart takes the next node down as soon as this one is ready, so its links must be known to work by then.
+    fn check_first_readiness(&self) -> Result<(), NotReady> {
+        if self.was_ready.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        let unproven = self.vitals.unproven_links();
+        if !unproven.is_empty() {
+            let names = self.node.all_named(&unproven);
+            return Err(NotReady::Unhealthy(format!("it still waits for connections to and from {names}")));
+        }
+        self.was_ready.store(true, Ordering::SeqCst);
+        Ok(())
     }
 
     /// Whether no probe has succeeded for a minute.

@@ -462,6 +462,9 @@ pub(crate) trait PeerService: Clone + Send + Sync + 'static {
     /// Whether a node was a member and was removed, as far as this node has applied.
     fn is_retired(&self, node_id: NodeId) -> bool;
 
+    /// Reports that a node has connected to this one, which it knows as a member. Must not block.
+    fn called_by(&self, node_id: NodeId);
+
     /// Reports a call from a node of this cluster that is not in this node's membership. Must not block.
     fn called_by_unknown(&self, node_id: NodeId);
 

@@ -241,6 +241,8 @@ impl PeerService for FakeNode {
         self.0.retired.contains(&node_id)
     }
 
+    fn called_by(&self, _: NodeId) {}
+
     fn called_by_unknown(&self, _node_id: NodeId) {}
 
     fn called_as_member(&self, cluster: ClusterId, incarnation: Incarnation) {

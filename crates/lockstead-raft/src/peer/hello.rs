@@ -135,6 +135,9 @@ pub(super) async fn answer_hello<P: PeerService>(
 ) -> (HelloAnswer, Option<PeerProcess>) {
     match check_hello(service, seen, hello).await {
         Ok(acquaintance) => {
+            if hello.to.is_some() {
+                service.called_by(hello.from.node_id);
+            }
             let known = service.member(hello.from.node_id);
             let (cluster, card) = (service.cluster(), service.card());
             (HelloAnswer::Welcome(Welcome { cluster, card, known, version: VERSION.to_owned() }), acquaintance)

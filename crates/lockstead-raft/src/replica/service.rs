@@ -50,6 +50,10 @@ impl PeerService for Arc<Replica> {
         self.node.machine.with(|state| state.table.is_retired(node_id))
     }
 
+    fn called_by(&self, node_id: NodeId) {
+        self.node.contacts.note_caller(node_id);
+    }
+
     fn called_by_unknown(&self, node_id: NodeId) {
         let in_force = self.node.raft.server_metrics().borrow_watched().membership_config.clone();
         // While a removal is under way, its node is neither a member nor retired yet.

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lockstead_api::{MemberBody, UnhealthyMember};
-use lockstead_core::NodeId;
+use lockstead_core::{Level, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::VitalsPoll;
 use super::progress::LeaderLog;
 use super::verdict::{Facts, Trouble, Verdict};
-use crate::consensus::{Voters, silent, voters_in_force};
+use crate::consensus::{Voters, member, silent, voters_in_force};
 use crate::host::millis;
 use crate::peer::{Signs, lock};
 use crate::types::{LogId, RaftMetrics};
@@ -45,6 +45,33 @@ impl VitalsPoll {
 
     /// The health of all members, if these were the voters.
     pub(crate) fn verdict_on(&self, voters: Vec<Voters>) -> Verdict {
+        Verdict::new(self.facts(voters))
+    }
+
+    /// The voters whose links to this new process have yet to prove that they work.
+    ///
+    /// A failed call counts only after a while, and a call to an old address may take seconds to fail. So here a link counts
+    /// as broken until it has been used. The result is empty unless the verdict then blames this node, beside a healthy
+    /// quorum.
+    pub(crate) fn unproven_links(&self) -> Voters {
+        let (me, contacts) = (self.node.id(), &self.node.contacts);
+        let mut facts = self.facts(voters_in_force(&self.node.raft));
+        // The leader may still report the earlier process as silent, which would hide any other trouble.
+        facts.troubles.remove(&me);
+        // A voter below level 3 may never call a follower.
+        let probes =
+            |id| member(&self.node.raft, id).is_some_and(|it| Level::announced_in(&it.version) >= Level::THREE);
+        let awaits_call = |id| probes(id) && !contacts.has_called(id);
+        let awaits_answer = |id| !contacts.is_reached(id) && !facts.failed_calls.contains(&(me, id));
+        let others = facts.voters.iter().flatten().copied().filter(|id| *id != me);
+        let unproven: Voters = others.filter(|id| awaits_call(*id) || awaits_answer(*id)).collect();
+        facts.failed_calls.extend(unproven.iter().map(|id| (*id, me)));
+        let verdict = Verdict::new(facts);
+        let is_blamed = verdict.has_quorum() && !verdict.able_voters.contains(&me);
+        if is_blamed { &unproven & &verdict.able_voters } else { Voters::new() }
+    }
+
+    fn facts(&self, voters: Vec<Voters>) -> Facts {
         let metrics = self.node.raft.metrics().borrow_watched().clone();
         let leader = metrics.current_leader.filter(|leader| self.node.is_active(*leader));
         let (members, reports, limit) =
@@ -72,7 +99,7 @@ impl VitalsPoll {
         let mut failed_calls = failed_calls(&reports, limit, |signs| &signs.lost);
         failed_calls.retain(|(_, to)| !is_new(to));
         failed_calls.extend(&narrow_calls);
-        Verdict::new(Facts { members: names, voters, leader, troubles: troubles.collect(), failed_calls, narrow_calls })
+        Facts { members: names, voters, leader, troubles: troubles.collect(), failed_calls, narrow_calls }
     }
 
     /// The time after which a sign counts. A commit takes as long as the slowest voter of the fastest majority.

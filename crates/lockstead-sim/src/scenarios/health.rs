@@ -53,3 +53,75 @@ fn a_leader_stays_when_all_disks_hang_and_nobody_says_that_all_is_well() {
         until_all_healthy(&stage).await;
     });
 }
+
+/// Restarts a node, and returns the time after which it is ready.
+async fn restart(stage: &Stage, at: usize, bound_ms: u64) -> Option<u64> {
+    let began = now();
+    stage.heal(stage.kill(&[at]));
+    while now() < began + bound_ms {
+        if stage.is_ready(at) {
+            return Some(now() - began);
+        }
+        sleep_ms(1).await;
+    }
+    None
+}
+
+#[test]
+fn a_restarted_node_is_not_ready_while_a_voter_that_works_cannot_call_it() {
+    play(Plan::plain(3), async |stage| {
+        let (_, [first, second]) = stage.leader_and_followers();
+        for (stale, restarted) in [(first, second), (second, first)] {
+            let blocked = stage.block_calls(&[stale], &[restarted]);
+            assert_eq!(restart(&stage, restarted, 10_000).await, None);
+            stage.heal(blocked);
+            stage.until_all_ready(10_000).await;
+            until_all_healthy(&stage).await;
+        }
+    });
+}
+
+#[test]
+fn a_restarted_node_that_cannot_call_a_voter_is_not_ready_before_the_leader_shows_that() {
+    play(Plan::plain(3), async |stage| {
+        let (leader, [restarted, other]) = stage.leader_and_followers();
+        let _blocked = stage.block_calls(&[restarted], &[other]);
+        assert!(restart(&stage, restarted, 10_000).await.is_some(), "the verdict blames the other");
+        stage.until("the leader shows it", 1_000, || stage.view(leader).failures_tolerated == 0).await;
+    });
+}
+
+#[test]
+fn a_restarted_node_waits_for_no_voter_that_is_down_or_to_blame() {
+    play(Plan::plain(5), async |stage| {
+        let (leader, [restarted, dead, mute, other]) = stage.leader_and_followers();
+        assert!(restart(&stage, restarted, 1_000).await.is_some());
+        let _faults = (stage.isolate(&[dead]), stage.block_calls(&[mute], &[leader, restarted, other]));
+        sleep_ms(6_000).await;
+        assert!(restart(&stage, restarted, 4_000).await.is_some());
+    });
+}
+
+#[test]
+fn links_keep_no_restarted_node_unready_without_a_healthy_quorum() {
+    play(Plan::plain(5), async |stage| {
+        let (_, [restarted, stale, first, second]) = stage.leader_and_followers();
+        let _faults = (stage.kill(&[first, second]), stage.block_calls(&[stale], &[restarted]));
+        assert!(restart(&stage, restarted, 8_000).await.is_some());
+    });
+}
+
+#[test]
+fn a_node_that_was_ready_does_not_wait_for_a_voter_that_comes_back() {
+    play(Plan::plain(3), async |stage| {
+        let (_, [restarted, other]) = stage.leader_and_followers();
+        let killed = stage.kill(&[other]);
+        assert!(restart(&stage, restarted, 5_000).await.is_some());
+        let _blocked = stage.block_calls(&[other], &[restarted]);
+        stage.heal(killed);
+        for _ in 0..200 {
+            sleep_ms(10).await;
+            assert!(stage.is_ready(restarted));
+        }
+    });
+}
