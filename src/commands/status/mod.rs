@@ -46,8 +46,8 @@ pub(crate) struct StatusArgs {
     #[arg(long)]
     ready: bool,
     /// Wait up to this long until every member is healthy and ready, and fail otherwise. Run this between the restarts of
-    /// two nodes. With --ready, wait only for the node in --endpoints. The last check may overrun the wait by up to
-    /// --timeout.
+    /// two nodes. To go on without a member that is down, give the endpoints of all the others. With --ready, wait only for
+    /// the node in --endpoints. The last check may overrun the wait by up to --timeout.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     wait: Option<Duration>,
     #[command(flatten)]

@@ -90,6 +90,11 @@ impl Views {
         self.replies().any(|(_, reply)| reply.outcome.node_id == id)
     }
 
+    /// Whether a node has answered at one of the given endpoints.
+    pub(super) fn is_at_endpoint(&self, id: u64) -> bool {
+        self.all.iter().any(|(_, response)| response.as_ref().is_ok_and(|reply| reply.outcome.node_id == id))
+    }
+
     /// The endpoints that have not answered.
     pub(super) fn failures(&self) -> impl Iterator<Item = (&Endpoint, &CallError)> {
         self.all.iter().filter_map(|(at, response)| Some((at, response.as_ref().err()?)))

@@ -2,6 +2,8 @@
 //!
 //! Right after a restart, the leader still remembers the old process as healthy. So a member counts as back only if it has
 //! answered since the wait began. Each node that can be reached from here must also say so itself.
+//!
+//! A member that is down for good must not block every restart. The operator says so by leaving it out of the endpoints.
 
 use std::time::Duration;
 
@@ -66,10 +68,14 @@ async fn obstacle(client: &Client, views: &Views, silence_max: Option<Duration>)
     let own_words = join_all(views.replies().map(|(at, reply)| of_node(client, at, &reply.outcome, cluster))).await;
     let of_cluster =
         || (!views.is_sound()).then(|| health(cluster, &views.new_roles, &views.unhealthy, &views.endpoints));
-    let unhealthy = || views.unhealthy.first().map(|member| format!("node {}: {}", member.id, member.message));
+    let left_out = left_out(views);
+    let unhealthy = || {
+        let member = views.unhealthy.iter().find(|member| !left_out.contains(&member.id))?;
+        Some(format!("node {}: {}", member.id, member.message))
+    };
     let silent = || {
         let is_late = |ms| silence_max.is_some_and(|max| Duration::from_millis(ms) >= max);
-        let mut members = cluster.members.iter();
+        let mut members = cluster.members.iter().filter(|member| !left_out.contains(&member.id));
         let member = members.find(|it| it.reachable != Some(true) || it.last_contact_ms.is_some_and(is_late))?;
         Some(format!("node {}: it does not answer", member.id))
     };
@@ -79,6 +85,22 @@ async fn obstacle(client: &Client, views: &Views, silence_max: Option<Duration>)
         .or_else(silent)
         .or_else(|| hidden_from_clients(views))?;
     Some(with_addresses(&escaped(&text), &addresses_in(cluster)))
+}
+
+/// The silent members that the gate doesn't wait for.
+///
+/// There are none unless the endpoints show that the operator means it: all answer, and they lead to every other member.
+/// Behind a load balancer, the silent member may be the one that has just been restarted.
+fn left_out(views: &Views) -> Vec<u64> {
+    let cluster = &views.best.outcome;
+    let unlisted: Vec<_> = cluster.members.iter().filter(|member| !views.is_at_endpoint(member.id)).collect();
+    let are_silent = unlisted.iter().all(|member| member.reachable == Some(false));
+    let is_meant = are_silent && views.failures().next().is_none();
+    if is_meant && cluster.failures_tolerated > 0 {
+        unlisted.iter().map(|member| member.id).collect()
+    } else {
+        Vec::new()
+    }
 }
 
 /// A member whose client port is wrong or closed is healthy for its peers. An endpoint that fails may also be that of a

@@ -36,6 +36,30 @@ fn the_gate_passes_only_once_a_restarted_node_is_back() {
 }
 
 #[test]
+fn the_gate_passes_without_a_dead_member_only_if_the_endpoints_leave_it_out_and_another_can_be_lost() {
+    let mut cluster = Setup::steady(5).start();
+    let (leader, [dead, second, third, _]) = cluster.leader_and_others();
+    cluster.node(dead).kill();
+    let others = cluster.apis_without(dead);
+    let passed = run(&others, &["status", "--wait=1m"]).must_exit(0);
+    assert!(passed.stdout.contains("DOES NOT ANSWER, 1 more can be lost"), "{passed:?}");
+
+    let without = |cluster: &Cluster, ids: [u64; 2]| {
+        cluster.ids().into_iter().filter(|id| !ids.contains(id)).map(|id| cluster.api(id)).collect::<Vec<_>>()
+    };
+    for endpoints in [cluster.apis(), vec![cluster.api(leader)], without(&cluster, [dead, third])] {
+        run(&endpoints, &["status", "--wait=0s"]).must_exit(69);
+    }
+    cluster.node(second).kill();
+    run(&others, &["status", "--wait=0s"]).must_exit(69);
+    let rest = without(&cluster, [dead, second]);
+    eventually("both are shown", secs(30), || {
+        run(&rest, &["status"]).stdout.contains("no more can be lost").then_some(())
+    });
+    run(&rest, &["status", "--wait=0s"]).must_exit(69);
+}
+
+#[test]
 fn a_limit_gets_a_warning_from_four_fifths_on() {
     let cluster = Setup::of(1).with_args(&["--locks-max=5"]).start();
     for held in 1..=4 {
