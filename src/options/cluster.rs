@@ -82,6 +82,11 @@ pub(crate) struct Access {
 }
 
 impl Access {
+    /// The file of the administrator's certificate, if one is given.
+    pub(crate) fn cert(&self) -> Option<&Path> {
+        self.cert.as_deref().filter(|file| !file.is_empty()).map(Path::new)
+    }
+
     /// Reads the credentials for a client of these nodes.
     fn credentials(&self, nodes: &[Endpoint]) -> Result<Credentials, Failure> {
         let [ca, cert, key_file] = [&self.ca, &self.cert, &self.key_file].map(|file| {

@@ -60,7 +60,8 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
         return block_on(check_ready(&args.api, args.wait.unwrap_or_default()));
     }
     block_on(async {
-        let (views, obstacle) = until_signal(examine(&client(&args.api.nodes)?, args)).await?;
+        let (mut views, obstacle) = until_signal(examine(&client(&args.api.nodes)?, args)).await?;
+        views.own_warning = args.api.nodes.access.cert().and_then(warnings::of_certificate);
         show(&args.api, &views, terminal::status, status_for_a_pipe).await?;
         if args.api.json {
             say_faults_of_endpoints(&views);

@@ -27,6 +27,8 @@ pub(super) struct Views {
     pub(super) unhealthy: Vec<UnhealthyMember>,
     pub(super) new_roles: NewRoles,
     pub(super) endpoints: Endpoints,
+    /// The warning about the certificate with which the nodes were asked.
+    pub(super) own_warning: Option<String>,
     all: Vec<Response>,
     /// See [`Views::ask_other_members`].
     unlisted: Vec<Response>,
@@ -66,7 +68,8 @@ impl Views {
         unhealthy.sort_by_key(|member| member.id);
         adopt_leaders_verdict(&mut best.outcome, &vitals);
         let endpoints = Endpoints::judge(&best, &unhealthy, &all);
-        Ok(Self { new_roles: new_roles(&best.body), best, vitals, unhealthy, endpoints, all, unlisted: Vec::new() })
+        let new_roles = new_roles(&best.body);
+        Ok(Self { new_roles, best, vitals, unhealthy, endpoints, own_warning: None, all, unlisted: Vec::new() })
     }
 
     /// Asks the running members that no endpoint leads to, because only a node itself knows its certificates and its memory.
@@ -101,7 +104,9 @@ impl Views {
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        warnings::lines([&self.best].into_iter().chain(self.replies().map(|(_, reply)| reply)))
+        let mut lines = warnings::lines([&self.best].into_iter().chain(self.replies().map(|(_, reply)| reply)));
+        lines.extend(self.own_warning.clone());
+        lines
     }
 
     /// Whether there is one cluster, with a healthy leader and a quorum.

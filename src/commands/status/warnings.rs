@@ -1,9 +1,12 @@
 //! The lines of `status` about what will break next.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use lockstead_client::Reply;
 use lockstead_client::api::ClusterAnswer;
+use lockstead_raft::{certificates_in, wall_time};
+use lockstead_server::near_expiry;
 use serde::Deserialize;
 
 use crate::output::escaped;
@@ -32,4 +35,15 @@ pub(super) fn lines<'a>(views: impl Iterator<Item = &'a Reply<ClusterAnswer>>) -
         }
     }
     lines.into_values().flatten().collect()
+}
+
+/// The warning about the administrator's certificate, which no node knows.
+pub(super) fn of_certificate(file: &Path) -> Option<String> {
+    // A pipe can't be read a second time.
+    let certificates = file.is_file().then(|| certificates_in(file))?.ok()?;
+    let own = certificates.first()?;
+    let lifetime_ms = own.not_before_unix_s.saturating_mul(1_000)..own.not_after_unix_s.saturating_mul(1_000);
+    let expiry = near_expiry(lifetime_ms, wall_time().0)?;
+    let advice = "See \"Certificates that expire\" in the runbooks";
+    Some(escaped(&format!("WARNING: your certificate {} {expiry}. {advice}.", file.display())))
 }

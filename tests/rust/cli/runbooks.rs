@@ -1,8 +1,10 @@
 //! What the runbooks rely on: the gate of `status --wait`, its warnings, and a recovery on another host.
 
 use std::fs;
+use std::time::SystemTime;
 
-use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use lockstead_raft::{ADMIN_NAME, certificates_in};
+use rcgen::{CertificateParams, DistinguishedName, DnType, Issuer, KeyPair, date_time_ymd};
 use rustix::process::Signal;
 
 use crate::cli::run::run;
@@ -101,6 +103,26 @@ fn certificates_and_keys_near_their_end_get_a_warning_also_on_nodes_that_are_no_
         admin(&["key", "new", &format!("brief-{number}"), "--allow=read:*", "--expires=4s"]);
         admin(&["status"]).contains("WARNING: the API key brief-").then_some(())
     });
+}
+
+#[test]
+fn the_administrator_is_warned_of_a_certificate_that_no_node_knows() {
+    let (cluster, certs, home) = secure::start(1);
+    let read = |file| fs::read_to_string(certs.dir().join(file)).unwrap();
+    let mut ca = CertificateParams::default();
+    ca.distinguished_name = DistinguishedName::new();
+    let subject = certificates_in(&certs.dir().join("ca.pem")).unwrap().remove(0).subject;
+    ca.distinguished_name.push(DnType::CommonName, subject.strip_prefix("CN=").unwrap());
+    let issuer = Issuer::new(ca, KeyPair::from_pem(&read("ca.key")).unwrap());
+    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::new([ADMIN_NAME.to_owned()]).unwrap());
+    params.not_after = (SystemTime::now() + secs(86_400)).into();
+    let file = home.path().join("ending.pem");
+    fs::write(&file, key.serialize_pem() + &params.signed_by(&key, &issuer).unwrap().pem()).unwrap();
+
+    let endpoint = format!("--endpoints=https://{}", cluster.api(1).address);
+    let ca = format!("--ca={}", certs.dir().join("ca.pem").display());
+    let shown = run(&[], &["status", &endpoint, &ca, &format!("--cert={}", file.display())]).must_exit(0).stdout;
+    assert!(shown.contains("ending.pem expires in 23 h"), "{shown}");
 }
 
 #[test]

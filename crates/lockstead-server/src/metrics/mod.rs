@@ -31,6 +31,7 @@ use self::jobs::JobMetrics;
 pub use self::log_lines::LogLines;
 use self::outlook::Sources;
 pub(crate) use self::outlook::Warning;
+pub use self::outlook::near_expiry;
 use self::process::ProcessMetrics;
 use self::requests::RequestMetrics;
 use crate::config::{ServerConfig, within_descriptor_limit};

@@ -197,7 +197,8 @@ fn ends_soon(lifetime_ms: &Range<u64>, now_ms: u64) -> bool {
 }
 
 /// Says when something expires, if that is soon or in the past.
-fn near_expiry(lifetime_ms: Range<u64>, now_ms: u64) -> Option<String> {
+#[must_use]
+pub fn near_expiry(lifetime_ms: Range<u64>, now_ms: u64) -> Option<String> {
     ends_soon(&lifetime_ms, now_ms).then(|| match lifetime_ms.end.checked_sub(now_ms) {
         Some(left_ms) => format!("expires in {}", in_words(left_ms)),
         None => "has expired".to_owned(),
