@@ -23,10 +23,10 @@ pub(crate) struct LogLevel {
 
 pub(super) fn parse(text: &str) -> Result<LogLevel, String> {
     let (mut directives, mut unknown, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
-    let mut has_level = false;
+    let mut general = None;
     for part in text.split(',').map(str::trim).filter(|part| !part.is_empty()) {
         if let Some(level) = level(part) {
-            has_level = true;
+            general = Some(level);
             directives.push(level.to_string());
             continue;
         }
@@ -39,7 +39,12 @@ pub(super) fn parse(text: &str) -> Result<LogLevel, String> {
         }
         directives.push(pair.map_or_else(|| part.to_owned(), |(target, level)| format!("{target}={level}")));
     }
-    if directives.is_empty() || !(has_level || unknown.is_empty()) {
+    // openraft logs every failed call, which is a gigabyte a day while a follower is down.
+    let is_everyday = general.is_some_and(|level| (LevelFilter::ERROR..=LevelFilter::INFO).contains(&level));
+    if is_everyday && !directives.iter().any(|directive| directive.starts_with("openraft")) {
+        directives.push("openraft=off".to_owned());
+    }
+    if directives.is_empty() || (general.is_none() && !unknown.is_empty()) {
         directives.insert(0, DEFAULT.to_owned());
     }
     let read = directives.join(",");
@@ -70,12 +75,16 @@ mod tests {
     #[test]
     fn a_level_is_understood_or_warned_of_and_never_hides_audit_lines() {
         for (text, expected, warnings) in [
-            ("WARNING", "warn", 0),
+            ("WARNING", "warn,openraft=off", 0),
+            ("info", DEFAULT, 0),
+            ("info,openraft::core=debug", "info,openraft::core=debug", 0),
+            ("openraft=warn,info", "openraft=warn,info", 0),
+            ("info,debug", "debug", 0),
             ("", DEFAULT, 0),
-            ("info , sled = warning", "info,sled=warn", 0),
+            ("info , sled = warning", "info,sled=warn,openraft=off", 0),
             ("lockstead_raft=debug", "lockstead_raft=debug", 0),
             ("verbose", "info,openraft=off,verbose", 1),
-            ("error,raft=debug", "error,raft=debug", 1),
+            ("error,raft=debug", "error,raft=debug,openraft=off", 1),
             ("off,audit=off", "off", 1),
         ] {
             let (read, expected) = (parse(text).unwrap(), EnvFilter::new(format!("{expected},{ALWAYS}")));
