@@ -5,11 +5,12 @@
 //! struck off until nothing changes. So a cycle through a semaphore or a pool is no deadlock while another holder can go on.
 //!
 //! This is done twice: with the ties that are known, which finds deadlocks, and with the guessed ones too, which finds possible
-//! deadlocks.
+//! deadlocks. The leader's own guess, that a hold and a wait of one process have one caller, is shown only on a cycle. In a
+//! service with threads it is nearly always wrong, and a chain would lead to a bystander.
 //!
 //! Sources: Holt, "Some Deadlock Properties of Computer Systems" (1972), for the reduction of the graph.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 
 use super::party::{Party, Proof, is_open_to_guesses};
 use super::survey::{Queue, Survey, Tie};
@@ -75,9 +76,16 @@ impl Chains {
         let guessed = graph.stuck_steps(Proof::SameParty);
         let stuck: Vec<_> = known.into_iter().zip(guessed).map(|(known, guessed)| known.or(guessed)).collect();
         let cycles = cycles_in(&stuck);
-        let ties = graph.best_ties(|_| true);
-        let steps =
-            stuck.into_iter().enumerate().map(|(at, step)| step.or_else(|| graph.plain_step(at, &ties))).collect();
+        let blocking_hold = |step: &Step| match step.by {
+            Blocker::Hold(hold) => Some(survey.holds[hold].fence),
+            Blocker::EarlierWait(_) => None,
+        };
+        let steps_on_cycles = stuck.iter().zip(&cycles).filter_map(|(step, cycle)| cycle.and(step.as_ref()));
+        let holds_on_cycles: HashSet<_> = steps_on_cycles.filter_map(blocking_hold).collect();
+        let ties = graph.best_ties(|tie| tie.proof < Proof::SameParty || holds_on_cycles.contains(&tie.fence));
+        let is_shown = |step: &Step| blocking_hold(step).is_none_or(|fence| ties.contains_key(&fence));
+        let shown = |(at, step): (usize, Option<Step>)| step.filter(is_shown).or_else(|| graph.plain_step(at, &ties));
+        let steps = stuck.into_iter().enumerate().map(shown).collect();
         Self { survey, steps, cycles }
     }
 

@@ -48,14 +48,23 @@ const CROSSED: &str = "p holds A; q holds B; p waits B; q waits A";
 
 #[test]
 fn a_chain_leads_to_the_holder_at_its_end() {
-    let lines = "p holds A; q holds B; r holds C; s waits A; p waits B; q waits C";
+    let lines = "p holds A; q holds B; r holds C; s waits A; p waits B has=1; q waits C has=2?";
     assert_eq!(chains(lines, 90_000), ["A: A=p B=q C=r", "B: B=q C=r", "C: C=r"]);
 }
 
 #[test]
+fn a_guess_from_the_process_alone_makes_no_chain_outside_of_a_cycle() {
+    assert_eq!(chains("p holds A; q holds B; s waits A; p waits B", 90_000), ["A: A=p", "B: B=q"]);
+    let into_a_cycle = format!("{CROSSED}; t holds C; u waits C; t waits A");
+    assert_eq!(chains(&into_a_cycle, 90_000)[2], "C: C=t");
+    let behind_a_bystander = "p holds A; q holds B; s waits A; p waits B; q waits A";
+    assert_eq!(chains(behind_a_bystander, 90_000), ["A: A=p! B=q!", "B: B=q! A=p!"]);
+}
+
+#[test]
 fn a_cycle_is_flagged_once_it_has_lasted_and_comes_before_older_waits() {
-    assert_eq!(chains(CROSSED, 4_999), ["B: B=q A=p", "A: A=p B=q"]);
-    let lines = format!("r holds C; s waits C; t holds D; u waits D; {CROSSED}; t waits A");
+    assert_eq!(chains(CROSSED, 4_999), ["B: B=q", "A: A=p"]);
+    let lines = format!("r holds C; s waits C; t holds D; u waits D; {CROSSED}; t waits A has=2?");
     assert_eq!(chains(&lines, 5_000), ["B: B=q! A=p!", "A: A=p! B=q!", "C: C=r", "D: D=t A=p! B=q!"]);
     assert_eq!((cycles(&lines, 4_999), cycles(&lines, 5_000)), (0, 1));
 }
@@ -94,13 +103,11 @@ fn certainty(lines: &str) -> Vec<bool> {
 fn a_chain_is_a_fact_only_as_far_as_its_waiters_name_their_holds() {
     let with = |list: &str| certainty(&format!("p holds A; q holds B; s waits A; p waits B {list}"));
     assert_eq!(with("has=7,1"), [true, true]);
-    for guess in ["", "has=?", "has=1?", "has=7,?"] {
-        assert_eq!(with(guess), [true, false], "{guess}");
-    }
-    for no_edge in ["none", "7", "1,x", "1,", "-1", "1??", "99999999999999999999", &["1"; 33].join(",")] {
+    assert_eq!(with("has=1?"), [true, false]);
+    for no_edge in ["none", "?", "7,?", "7", "1,x", "1,", "-1", "1??", "99999999999999999999", &["1"; 33].join(",")] {
         assert_eq!(with(&format!("has={no_edge}")), [true], "{no_edge}");
     }
-    let after_a_guess = "p holds A; q holds B; r holds C; s waits A; p waits B; q waits C has=2";
+    let after_a_guess = "p holds A; q holds B; r holds C; s waits A; p waits B has=1?; q waits C has=2";
     assert_eq!(certainty(after_a_guess), [true, false, false]);
     assert_eq!(certainty("p holds A+C; q holds B; s waits A; t waits C; p waits B has=1"), [true, true]);
 }
