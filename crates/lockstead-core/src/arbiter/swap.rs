@@ -69,7 +69,7 @@ impl RoundBuilder<'_> {
     fn found(&self, lock: &LockKey) -> Found {
         let Some(hold) = self.view.of(lock).any() else {
             let is_paused = self.view.pause(lock).is_some();
-            if !self.is_held_off() && !is_paused && !self.arbiter.queues.has_waiters(lock) {
+            if !self.is_held_off() && !is_paused && self.arbiter.queues.len(lock) == 0 {
                 return Found::free();
             }
             let hold_off_ms = self.view.table().no_grant_before().ms_since(self.now.lease);

@@ -20,13 +20,12 @@ fn is_well_formed(swap: &Swap) -> bool {
 
 impl Model {
     pub(super) fn standing(&self, lock: &LockKey) -> Standing {
+        let is_waited_for = self.queue.iter().any(|waiter| takes(&waiter.asked, lock) && self.counts(&waiter.asked));
         match self.holds.iter().find(|hold| takes(&hold.asked, lock)) {
             Some(hold) if hold.is_of_swap() && !hold.is_cooldown => {
                 Standing::Open { fence: hold.fence, request_id: hold.asked.request_id.clone().unwrap() }
             }
-            None if !self.pauses.contains_key(lock) && !self.queue.iter().any(|waiter| takes(&waiter.asked, lock)) => {
-                Standing::Free
-            }
+            None if !self.pauses.contains_key(lock) && !is_waited_for => Standing::Free,
             _ => Standing::Taken,
         }
     }

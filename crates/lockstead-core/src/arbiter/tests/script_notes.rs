@@ -345,3 +345,17 @@ fn the_largest_notes_stay_within_their_bounds_and_those_of_a_step() {
     }
     assert!(step(&format!("99 cancel {} rid=R by=1", names[0])).len() > SEQUENCE_NAMES_MAX);
 }
+
+#[test]
+fn a_set_that_waits_for_a_paused_lock_keeps_no_redis_client_from_its_other_locks() {
+    check_in_order(
+        "level 4
+         1 note K pause
+         2 acquire - K+L wait=900
+         3 swap a L,free,take=500
+         go
+         > log note K paused, L#1 until 500
+         > 1 got [] waiting [] paused *
+         > 3 Swapped *",
+    );
+}
