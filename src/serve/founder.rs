@@ -83,8 +83,9 @@ pub(super) fn next((id, peer): (u64, &str), all: &[Response]) -> Next {
     let founder = others.iter().min_by_key(|(_, other)| other.node_id);
     let Some((address, founder)) = founder.filter(|_| others.len() > 1) else {
         // If each node listed only itself, as with one name that resolves locally, each would found its own cluster.
-        let why = "--join names only this node: list all nodes there, the same on each machine".to_owned();
-        return Next::Wait { founder: None, why };
+        let why = "--join names only this node: list all nodes there, the same on each machine. A cluster of one node \
+                   needs no --join";
+        return Next::Wait { founder: None, why: why.to_owned() };
     };
     // This node waits for the lowest id, unless that node names this one, which shows that it has no --bootstrap.
     if founder.node_id != id && founder.founder != Some(id) {

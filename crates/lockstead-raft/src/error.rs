@@ -54,7 +54,7 @@ pub enum OpenError {
     },
     /// It would run at other addresses than its cluster knows (exit 2).
     #[error(
-        "the cluster reaches this node at {known_api} and {known_peer} (peers), not at {api} and {peer}: start it there"
+        "the cluster reaches this node at {known_api} and {known_peer} (peers), not at {api} and {peer}: start it there. If those come from a trial start after `lockstead recover`, recover the node again, with its new cluster ID: its next start then sets the addresses"
     )]
     Moved {
         /// Where clients reach it, as its membership says.

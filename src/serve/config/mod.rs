@@ -397,20 +397,28 @@ pub(super) fn data_dir_in(file: &Path) -> Option<PathBuf> {
 
 fn read(file: &Path) -> Result<String, String> {
     let bytes = read_file(file, FILE_BYTES_MAX).map_err(|error| error.to_string())?;
-    String::from_utf8(bytes).map_err(|error| error.to_string())
+    // In UTF-16, every ASCII character has a zero byte.
+    if matches!(bytes[..], [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, ..] | [_, 0, ..]) {
+        return Err("it is in UTF-16: save it as UTF-8".to_owned());
+    }
+    String::from_utf8(bytes).map_err(|error| {
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        format!("line {}: it is not in UTF-8: save the file as UTF-8", valid.split(|byte| *byte == b'\n').count())
+    })
 }
 
 fn with_keys(mut serve: Command, text: &str) -> Result<Command, String> {
     let keys: Table = text.parse().map_err(|error: toml::de::Error| {
         let line = error.span().map_or(1, |span| text[..span.start].matches('\n').count() + 1);
-        format!("line {line}: {}", error.message())
+        let hint = text.lines().nth(line - 1).and_then(pasted_character).unwrap_or_default();
+        format!("line {line}: {}{hint}", error.message())
     })?;
     for (key, value) in &keys {
         if key == "check" {
             return Err("check: only on the command line".to_owned());
         }
         let option = serve.get_arguments().find(|option| option.get_id() == key && key != "config");
-        let option = option.ok_or_else(|| format!("{key}: `lockstead serve` has no such option"))?.clone();
+        let option = option.ok_or_else(|| unknown_key(&serve, key))?.clone();
         let (is_list, is_flag) =
             (option.get_value_delimiter().is_some(), option.get_num_args() == Some((0..=1).into()));
         let values = match value {
@@ -426,6 +434,27 @@ fn with_keys(mut serve: Command, text: &str) -> Result<Command, String> {
         serve = serve.mut_arg(key, |option| option.required(false).default_values(values));
     }
     Ok(serve)
+}
+
+/// Names a character that web pages and word processors put in place of a space or a quote.
+fn pasted_character(line: &str) -> Option<String> {
+    line.chars().find_map(|found| {
+        let what = match found {
+            '\u{2018}'..='\u{201F}' => "a typographic quote",
+            '\u{200B}'..='\u{200F}' | '\u{2060}' | '\u{FEFF}' => "an invisible character",
+            _ if found.is_whitespace() && !found.is_ascii() => "a no-break space or another special space",
+            _ => return None,
+        };
+        Some(format!(". The line has {what} (U+{:04X}): type it again", u32::from(found)))
+    })
+}
+
+fn unknown_key(serve: &Command, key: &str) -> String {
+    let meant = key.trim_start_matches('-').replace('-', "_").to_ascii_lowercase();
+    if meant != key && serve.get_arguments().any(|option| *option.get_id() == meant) {
+        return format!("{key}: `lockstead serve` has no such option. In this file, write {meant}");
+    }
+    format!("{key}: `lockstead serve` has no such option")
 }
 
 fn as_argument(value: &Value) -> String {

@@ -98,6 +98,23 @@ fn a_mistake_in_the_file_is_named_with_the_file_and_what_is_allowed() {
     check("log_format = 'xml'", &["log_format: ", "[possible values: text, json]"]);
     check("bootstrap = 'perhaps'", &["bootstrap: ", "not a boolean"]);
     check("tick_ms = 70\ntick_ms 80", &["line 2"]);
+    check("data-dir = 'd'", &["data-dir: ", "write data_dir"]);
+    check("\ndata_dir =\u{A0}'d'", &["line 2", "no-break space", "U+00A0"]);
+    check("data_dir = \u{201C}d\u{201D}", &["line 1", "typographic quote"]);
+}
+
+#[test]
+fn a_file_in_another_encoding_is_named_as_such() {
+    let check = |bytes: Vec<u8>, expected: &str| {
+        let file = file("");
+        std::fs::write(file.path(), bytes).unwrap();
+        check_refused(&["--config", file.path().to_str().unwrap()], &[expected]);
+    };
+    for text in ["\u{FEFF}tick_ms = 70", "tick_ms = 70"] {
+        check(text.encode_utf16().flat_map(u16::to_le_bytes).collect(), "it is in UTF-16");
+        check(text.encode_utf16().flat_map(u16::to_be_bytes).collect(), "it is in UTF-16");
+    }
+    check(b"tick_ms = 70\n# Z\xFCrich".to_vec(), "line 2: it is not in UTF-8");
 }
 
 #[test]

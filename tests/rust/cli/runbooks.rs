@@ -12,6 +12,7 @@ use crate::cluster::secure;
 use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::locker::take;
+use crate::harness::node::Node;
 use crate::harness::ports::free_address;
 
 #[test]
@@ -128,11 +129,15 @@ fn the_administrator_is_warned_of_a_certificate_that_no_node_knows() {
 #[test]
 fn a_recovered_node_takes_other_addresses_at_its_first_start_only() {
     let mut cluster = Cluster::start(1);
-    let id = cluster.api(1).cluster().unwrap().body["cluster_id"].as_str().unwrap().to_owned();
+    let cluster_id = |node: &Node| node.api().cluster().unwrap().body["cluster_id"].as_str().unwrap().to_owned();
+    let recover = |node: &Node, id: &str| {
+        run(&[], &["recover", "--data-dir", node.dir.to_str().unwrap(), "--confirm", id, "--holders-are-dead"])
+            .must_exit(0);
+    };
     let node = cluster.node(1);
+    let id = cluster_id(node);
     node.kill();
-    run(&[], &["recover", "--data-dir", node.dir.to_str().unwrap(), "--confirm", &id, "--holders-are-dead"])
-        .must_exit(0);
+    recover(node, &id);
     let peer = free_address().to_string();
     node.set_option("--peer-listen", &peer);
     node.start();
@@ -141,8 +146,13 @@ fn a_recovered_node_takes_other_addresses_at_its_first_start_only() {
     });
     take(&node.api(), "L", secs(60));
 
+    let id = cluster_id(node);
     node.kill();
     node.set_option("--peer-listen", &free_address().to_string());
     node.start();
     assert_eq!(node.wait_for_exit(secs(30)).code(), Some(2));
+    assert!(node.output().contains("recover the node again"), "{}", node.output());
+    recover(node, &id);
+    node.start();
+    eventually("it is ready", secs(30), || node.api().is_ready().then_some(()));
 }
