@@ -16,6 +16,9 @@ use crate::options::ApiArgs;
 use crate::output::{Exit, Failure, fitted, logging, stdout};
 use crate::system::{Inbox, Received, Sender, end_by_interrupt};
 
+/// The exit code of SIGPIPE.
+const CLOSED_PIPE: Exit = Exit::Signal(13);
+
 tokio::task_local! {
     /// The first SIGINT or SIGTERM. It stays set, so a signal that arrives between two requests ends the second one.
     static ASKED_TO_END: watch::Receiver<Option<Received>>;
@@ -91,6 +94,14 @@ pub(crate) async fn print(answer: &[u8]) -> Result<(), Failure> {
         .await
 }
 
+/// As [`print()`], for a token or a key that is shown only once. So a reader that has left is worth a message.
+pub(crate) async fn print_secret(answer: &[u8]) -> Result<(), Failure> {
+    print(answer).await.map_err(|failure| match failure.exit {
+        CLOSED_PIPE => Failure::new(CLOSED_PIPE, "nobody reads the answer"),
+        _ => failure,
+    })
+}
+
 /// Prints text for people. Long lines are broken if stdout is a terminal.
 pub(crate) async fn print_text(text: &str) -> Result<(), Failure> {
     print(fitted(text).as_bytes()).await
@@ -101,10 +112,10 @@ pub(crate) async fn print_json(answer: &impl Serialize) -> Result<(), Failure> {
     print(&serde_json::to_vec(answer).map_err(|error| Failure::new(Exit::Internal, error))?).await
 }
 
-/// The failure for a write to stdout. A closed pipe is no internal error: it gets the exit code of SIGPIPE.
+/// The failure for a write to stdout. A reader may leave early, as `head` does, so a closed pipe gets no message.
 pub(crate) fn print_failure(error: &io::Error) -> Failure {
     match error.kind() {
-        io::ErrorKind::BrokenPipe => Failure::new(Exit::Signal(13), "nobody reads the answer"),
+        io::ErrorKind::BrokenPipe => Failure::new(CLOSED_PIPE, ""),
         _ => Failure::new(Exit::Internal, format!("the answer cannot be printed: {error}")),
     }
 }

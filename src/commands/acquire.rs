@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use crate::holders::{blockers, hints, labels, notes, refused_line, scripts, sharing};
 use crate::options::{self, ApiArgs, Nodes, TermsArgs, client, duration};
 use crate::output::{Exit, Failure, format_duration, quoted, say, stdout};
-use crate::runtime::{block_on, interrupted, print, print_refusal};
+use crate::runtime::{block_on, interrupted, print, print_refusal, print_secret};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   LOCKSTEAD_TOKEN=$(lockstead acquire jobs/nightly --ttl 5m --wait 10s) || exit
@@ -121,7 +121,7 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
                 Print::Fence => granted.fence().to_string().into(),
                 Print::Json => reply.body.clone(),
             };
-            let Err(failure) = print(&text).await else {
+            let Err(failure) = print_secret(&text).await else {
                 return Ok(report(&request, granted, &terms.also, &api.nodes).await);
             };
             let lock_state = without_token(&request, granted, &api.nodes).await;

@@ -112,9 +112,11 @@ impl Failure {
         Self::new(Exit::Usage, message)
     }
 
-    /// Writes the message to stderr.
+    /// Writes the message to stderr, if there is one.
     pub(crate) fn report(self) -> Exit {
-        say(&self.message);
+        if !self.message.is_empty() {
+            say(&self.message);
+        }
         self.exit
     }
 }

@@ -12,7 +12,7 @@ use crate::options::{ApiArgs, Nodes, client, duration};
 use crate::output::{
     Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, from_now, listing, say, table, time_until,
 };
-use crate::runtime::{ask, block_on, print, until_signal};
+use crate::runtime::{ask, block_on, print, print_secret, until_signal};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
   export LOCKSTEAD_CA=certs/ca.pem
@@ -87,13 +87,13 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
             KeyCommand::New(NewKeyArgs { name, allow, expires, locks_max, nodes }) => {
                 let new = NewKey { name, allow, expires_in: expires, locks_max };
                 let text = until_signal(client(&nodes)?.new_key(&new)).await?;
-                print(text.as_str().as_bytes()).await?;
+                print_secret(text.as_str().as_bytes()).await?;
                 warn_of_mistakes(&new, &nodes);
             }
             KeyCommand::Apply(args) => apply::run(args).await?,
             KeyCommand::Rotate(RotateKeyArgs { name, overlap, nodes }) => {
                 let text = until_signal(client(&nodes)?.rotate_key(&name, overlap)).await?;
-                print(text.as_str().as_bytes()).await?;
+                print_secret(text.as_str().as_bytes()).await?;
             }
             KeyCommand::Revoke(RevokeKeyArgs { name, nodes }) => {
                 until_signal(client(&nodes)?.revoke_key(&name)).await?;

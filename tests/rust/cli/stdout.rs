@@ -102,3 +102,16 @@ fn an_answer_that_cannot_be_printed_is_a_failure_that_says_what_was_done() {
         assert!(code == Some(70) && stderr.contains(expected), "{args:?}: {code:?} {stderr}");
     }
 }
+
+#[test]
+fn a_reader_that_has_left_gets_no_message_unless_a_secret_is_lost() {
+    let cluster = Cluster::start(1);
+    for (args, expected) in
+        [(&["status"][..], ""), (&["list", "--json"], ""), (&["key", "new", "k", "--allow=read:*"], "nobody reads")]
+    {
+        let (_, writer) = pipe().unwrap();
+        let (code, stderr) = ended(&lockstead(&cluster.apis(), args).stdout(writer).output().unwrap());
+        assert_eq!((code, stderr.is_empty()), (Some(141), expected.is_empty()), "{args:?}: {stderr}");
+        assert!(stderr.contains(expected), "{args:?}: {stderr}");
+    }
+}
