@@ -7,13 +7,13 @@ use tokio_util::sync::CancellationToken;
 use super::*;
 use crate::programs::{Caller, Manner};
 use crate::trace::has_line;
-use crate::workload::owner_of;
+use crate::workload::{owner_of, request_id};
 use crate::world::Route;
 
 /// Sets the time that is added to each packet which the program sends from now on.
 type Delay = Box<dyn Fn(u64) + Send + Sync>;
 
-/// Plays a program, 15 ms away from one node, in which an owner gets its hold again. None of its calls may fail.
+/// Plays a program, 15 ms away from one node, in which a caller gets its hold again. None of its calls may fail.
 fn play_owner<F: Future<Output = ()> + Send>(work: impl FnOnce(Caller, Delay) -> F + Send + 'static) {
     play(Plan { programs: 1, latency_ms: 15, ..Plan::plain(1) }, async |stage| {
         let program = stage.world.programs().start;
@@ -57,5 +57,23 @@ fn an_owner_gets_no_token_that_was_released_while_its_acquire_cancelled_a_copy()
             order.lock.release(first.token()).await.unwrap();
         };
         join(caller.work_as_owner(&order, Manner::Patient, 500, Manner::Patient), release).await;
+    });
+}
+
+#[test]
+fn a_guard_with_a_chosen_request_id_gets_no_token_whose_release_is_still_on_its_way() {
+    play_owner(|caller, delay| async move {
+        let mut order = caller.repeatable_order(4_000);
+        order.lock = order.lock.request_id(request_id(order.serial, 0).as_str());
+        let first = caller.work_with_guard(&order, 0, Manner::Patient, 1_500).await.unwrap();
+        delay(300);
+        let next = async {
+            sleep_ms(5).await;
+            // The next acquire passes the release.
+            delay(0);
+            let second = caller.work_with_guard(&order, 0, Manner::Patient, 1_000).await.unwrap();
+            caller.release(second, Manner::Patient).await;
+        };
+        join(caller.release(first, Manner::Patient), next).await;
     });
 }
