@@ -34,6 +34,7 @@ JOURNAL = "".join(f"\\x{byte:02x}" for byte in b"/log/journal/")
 # The prefixes of the locks that are taken while three nodes run, and while two do.
 WITH_THREE_NODES = "sync-order-three-"
 WITH_TWO_NODES = "sync-order-two-"
+CANCEL = b"POST /v1/locks/cancel"
 
 FRAME_HEADER_BYTES = 5
 APPEND = 0
@@ -133,7 +134,9 @@ class Checker:
             return
         local, _ = connection
         if local == self.node.address:
-            if data.startswith(b"HTTP/1.1 200") and WITH_TWO_NODES.encode() in request.data:
+            # A cancel that finds no grant writes nothing.
+            may_write = WITH_TWO_NODES.encode() in request.data and not request.data.startswith(CANCEL)
+            if data.startswith(b"HTTP/1.1 200") and may_write:
                 self.note("200", request.line)
             return
         kind = kind_of_raft_call(request.data)
