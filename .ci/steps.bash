@@ -12,8 +12,9 @@ step_names=() step_plan=() step_times=() steps_failed=() steps_skipped=()
 current_lane=main
 lane_follows=
 step_prerequisites=
-# A script may set this. A step that takes longer is killed, so that the run still gets to its report.
-step_seconds_max=86400
+# A script may set this. A step that takes longer is killed, so that the run still gets to its report. GitHub ends a job
+# after six hours, and loses the step's log then.
+step_seconds_max=9000
 declare -A step_commands step_needs_root step_needs step_follows step_lane step_state step_of_process
 
 # step [--root] [--after STEP] NAME COMMAND...: declares a step. `--after` names an earlier step of another lane.

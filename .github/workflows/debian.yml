@@ -14,8 +14,11 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-24.04
+    env:
+      # Each new Rust has new lints, which would fail a run that has changed nothing.
+      RUSTUP_TOOLCHAIN: 1.95.0
     container:
-      image: rust:bookworm
+      image: rust:1.95-bookworm
       # The tests mount file systems and loop devices, and leave orphans to be reaped. They also write overlays to /tmp,
       # which therefore can't be on the container's own overlay.
       options: --privileged --init --volume /tmp
@@ -38,7 +41,7 @@ jobs:
           git config --system safe.directory '*'
           apt-get update
           apt-get install --yes procps python3-venv
-          rustup toolchain install
+          rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component rustfmt,clippy
       - run: ${{ inputs.command }}
       - uses: actions/upload-artifact@v6
         with:
