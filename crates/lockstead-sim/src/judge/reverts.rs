@@ -7,6 +7,7 @@
 use lockstead_raft::Replica;
 use lockstead_raft::sim::{self, LogEntry, Payload};
 
+use super::reads::WatchEvent;
 use super::{Judge, Log, position};
 use crate::report::Topic;
 use crate::trace::{note, now};
@@ -59,7 +60,12 @@ impl Judge {
         match payload {
             Payload::Blank => self.quorums.begin_term(table.time()),
             Payload::Members(members) => self.commit_members(index, members, &mut table),
-            Payload::Batch(bytes) => drop(table.apply_encoded(index, term, &bytes).expect("a replica has applied it")),
+            Payload::Batch(bytes) => {
+                let events = &mut self.log.events;
+                let applied =
+                    table.apply_with_events(index, term, &bytes, &mut |_, event| events.extend(WatchEvent::of(&event)));
+                applied.expect("a replica has applied it");
+            }
         }
         self.log.residue = table.residue();
         if let Some(revert) = self.revert.as_mut().filter(|revert| term > revert.term && table.live_records() == 0) {

@@ -144,7 +144,7 @@ fn stored(stage: &Stage, at: usize) -> ((u64, u64), Vec<Vec<u8>>) {
 /// Writes at least this many entries through node 1.
 async fn write(stage: &Stage, entries: usize) {
     for _ in 0..entries {
-        let op = Op::Acquire(plain_acquire(lock(&now().to_string()), 100));
+        let op = Op::Acquire(plain_acquire(lock(&now().to_string()), 500));
         let _granted = stage
             .call(1, |node| async move { node.submit(Caller::Trusted, op, Duration::from_secs(5)).await })
             .await
@@ -219,7 +219,8 @@ fn a_node_that_stops_for_its_history_keeps_its_uncommitted_tail() {
         while stage.view(1).last_log < 34 {
             write(&stage, 1).await;
         }
-        stage.insist_on(1, MemberChange::Lead { to: Some(if stage.leader() == 1 { 2 } else { 1 }) }).await;
+        let follower = if stage.leader() == 1 { 2 } else { 1 };
+        stage.change(1, MemberChange::Lead { to: Some(follower) }, None).await.unwrap().unwrap();
         check_latest_stops(&stage, latest).await;
     });
 }
