@@ -17,7 +17,7 @@ from tests.support.tools import Missing, Tool
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-LAST_RELEASE_COMMIT = "9f7ba7ecbe24eef15fe67b13ac320e120683981d"
+LAST_RELEASE_COMMIT = "d26583520425c2af3945c34afe5ed60ef3b67270"
 RUST_DRIVER = "crates/lockstead-client/examples/conformance.rs"
 
 

@@ -124,9 +124,6 @@ def set_up(network: Network, package: Path) -> None:
 def set_up_last_release(network: Network, last_package: Path) -> None:
     network.use(LAST_RELEASE.program)
     add_hosts(network, HOSTS, last_package)
-    for host in HOSTS:
-        # Without this, 0.4.0 doesn't start: scp closes the folder to its group, and that unit opens only those of root.
-        on_host(host, "chgrp root /etc/lockstead/tls")
     run(printed("deploy.md", "Three hosts", product=LAST_RELEASE))
 
 

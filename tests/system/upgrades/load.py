@@ -6,8 +6,10 @@ import secrets
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 from tests.support.expect import PATIENCE, eventually, require
+from tests.system.upgrades.raw_http import ask_with, bearer
 from tests.system.upgrades.stored import TTL_MS, Stored
 
 # All compete for one lock, because the job holds the other lock of the pool. The second waits in polls.
@@ -101,6 +103,39 @@ class Load:
                 known_ms = self.waits_ms.setdefault(hold["fence"], hold["waited_ms"])
                 require(hold["waited_ms"] == known_ms, f"node {node.id} has another wait than {known_ms} ms: {hold}")
         require(any(self.waits_ms.values()), "the history has no wait")
+
+    def check_chain(self) -> None:
+        """Requires that each node tells the leader what its waiter holds, and shows the resulting chain as certain."""
+        prefix = f"chain/{secrets.token_hex(4)}/"
+        names = [f"{prefix}{number}" for number in range(len(self.nodes) + 1)]
+        bodies = [{"name": name, "ttl_ms": TTL_MS, "request_id": secrets.token_hex(16)} for name in names]
+        grants = [self.nodes[0].ok("/v1/locks/acquire", body) for body in bodies]
+        # The first waiter holds nothing. Each other one holds the lock before the one that it waits for.
+        holds = ["none", *(str(grant["fence"]) for grant in grants[:-1])]
+
+        def shows_chain(node):
+            chain = node.ok(f"/v1/locks/get?name={names[0]}").get("chain", [])
+            return [(link["name"], link["certain"]) for link in chain] == [(name, True) for name in names]
+
+        def wait(node, name, held):
+            headers = bearer(self.stored.key) | {"lockstead-holds": held}
+            body = {"name": name, "ttl_ms": 100, "wait_ms": 30_000}
+            # An election can end a wait early.
+            while not is_over.is_set():
+                status, _ = ask_with(node, headers, "/v1/locks/acquire", body)
+                require(status in (200, 409, 503), f"node {node.id} answered a waiter with {status}")
+
+        is_over = threading.Event()
+        with ThreadPoolExecutor(len(names)) as pool:
+            waits = pool.map(wait, [self.nodes[0], *self.nodes], names, holds)
+            try:
+                for node in self.nodes:
+                    eventually(f"node {node.id} shows a certain chain", partial(shows_chain, node), PATIENCE)
+            finally:
+                is_over.set()
+                for grant in grants:
+                    self.call("release", name=grant["name"], token=grant["token"])
+            list(waits)
 
     def extend(self, grant: dict[str, object]) -> None:
         """Triples a TTL by a renewal in a batch. The log has only a small record of that."""

@@ -1,12 +1,15 @@
 """Takes three nodes under load from the last release to this version, back, and forth again, and then finishes.
 
-If this version has a higher level, finishing must shut the old version out. Otherwise it must change nothing.
+If this version has a higher level, finishing must shut the old version out. Otherwise the old version must still run.
+One cluster has not finished its previous upgrade, so there is always a level to raise.
 With --last-release both versions are the same, so a failure shows a fault that needs no upgrade.
 """
 
 import json
 import secrets
+import urllib.request
 from itertools import product
+from pathlib import Path
 
 import pytest
 
@@ -30,12 +33,32 @@ TERMS = [
 
 
 @pytest.mark.needs(LAST_RELEASE)
-@pytest.mark.parametrize("scheme", ["http", "https"])
-def test_a_cluster_under_load_loses_nothing_in_an_upgrade_and_a_rollback(scheme, program, tmp_path):
+@pytest.mark.parametrize(("scheme", "levels_behind"), [("http", 1), ("https", 0)])
+def test_a_cluster_under_load_loses_nothing_in_an_upgrade_and_a_rollback(scheme, levels_behind, program, tmp_path):
     old = LAST_RELEASE.program
     options = [*OPTIONS, f"--redis-listen={LOOPBACK}:0"]
-    with Cluster(3, old, tmp_path / "cluster", speaks_tls=scheme == "https", options=options) as cluster:
+    restore = restore_below_own_level(old, levels_behind, tmp_path) if levels_behind else []
+
+    def prepare(node):
+        node.options += restore if node.id == 1 else []
+
+    speaks_tls = scheme == "https"
+    with Cluster(3, old, tmp_path / "cluster", speaks_tls=speaks_tls, options=options, prepare=prepare) as cluster:
+        first = cluster.nodes[0]
+        first.options = [option for option in first.options if option not in restore]
+        levels = first.ok("/v1/admin/upgrade")
+        require(levels["level"] == levels["level_max"] - levels_behind, f"the cluster begins with {levels}")
         print(Upgrade(old, program, cluster.nodes, tmp_path).run())
+
+
+def restore_below_own_level(binary: Path, levels_behind: int, folder: Path) -> list[str]:
+    """The options with which a node creates an empty cluster at a lower level. A cluster has the level of its backup."""
+    backup = folder / "empty.backup"
+    with Cluster(1, binary, folder / "empty") as empty:
+        level = empty.ask("/v1/admin/upgrade")["level"] - levels_behind
+        with urllib.request.urlopen(f"{empty.endpoints}/v1/admin/backup?level={level}", timeout=PATIENCE) as response:
+            backup.write_bytes(response.read())
+    return [f"--restore={backup}", "--holders-are-dead"]
 
 
 class Upgrade:
@@ -49,10 +72,10 @@ class Upgrade:
         with Load(self.nodes, self.old) as load:
             load.check()
             fences = self.take_on_terms()
-            level = self.level()
+            level, old_level_max = self.level(), first.ok("/v1/admin/upgrade")["level_max"]
             self.restart(load, [first, second], self.new)
             newest = first.ok("/v1/admin/upgrade")["level_max"]
-            if newest > level:
+            if newest > old_level_max:
                 self.finish_is_refused(third, level)
             for node in first, third:
                 self.failure_is_recorded(node)
@@ -62,9 +85,10 @@ class Upgrade:
             require(self.level() == level, "the level rose without `upgrade finish`")
             first.output(self.new, "upgrade", "finish", f"--timeout={PATIENCE}s")
             eventually(f"the level is {newest}", lambda: self.level() == newest, PATIENCE)
-            if newest > level:
+            if newest > old_level_max:
                 self.old_binary_is_refused()
                 self.each_leads(load)
+                load.check_chain()
             else:
                 self.restart(load, [third], self.old)
                 self.restart(load, [third], self.new)
@@ -90,6 +114,7 @@ class Upgrade:
             node.start()
             node.ok("/readyz")
             self.each_leads(load)
+            load.check_chain()
 
     def purge_logs(self, load):
         """Makes the first node, which is down, need a snapshot that the other version wrote."""
