@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use lockstead_chaos::cluster::Links;
 use lockstead_chaos::cluster::node::Launch;
-use lockstead_chaos::http::{Answer, Conn, request};
+use lockstead_chaos::http::{Answer, Conn, request_with};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -22,9 +22,15 @@ use crate::harness::ports::free_address;
 
 struct Restarted {
     nodes: Vec<Node>,
-    /// The administrator's certificate, if the release had TLS.
-    tls: Option<Arc<ClientConfig>>,
+    /// Set if the release had TLS.
+    tls: Option<Tls>,
     home: TempDir,
+}
+
+struct Tls {
+    administrator: Arc<ClientConfig>,
+    /// For requests with an API key, because a certificate takes precedence.
+    without_certificate: Arc<ClientConfig>,
 }
 
 #[test]
@@ -76,6 +82,11 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
             run_with_key(key, &["exec", "full/2", "--", "true"]).must_exit(0);
             run_with_key(key, &["exec", "full/2", "--schedule=@daily", "--zone=UTC", "--", "true"]).must_exit(77);
         }
+        // Other keys have filled the cluster's limits, but the reserves have room for this one.
+        if let Some(key) = recorded["newcomer_key"].as_str() {
+            run_with_key(key, &["exec", "newcomer/job", "--schedule=@daily", "--zone=UTC", "--", "true"]).must_exit(0);
+            run_with_key(key, &["exec", "newcomer/deploy", "--sequence=1", "--", "true"]).must_exit(0);
+        }
     }
 }
 
@@ -111,7 +122,7 @@ impl Restarted {
             node.add_args(&more);
             node.start();
         }
-        let cluster = Self { nodes, tls: certs.as_deref().map(administrator), home };
+        let cluster = Self { nodes, tls: certs.as_deref().map(Tls::of), home };
         for node in &cluster.nodes {
             cluster.ask(node, "GET", "/readyz", &Value::Null);
         }
@@ -123,7 +134,8 @@ impl Restarted {
         let give_up = now() + secs(20);
         let method = call["method"].as_str().unwrap_or(if call["body"].is_null() { "GET" } else { "POST" });
         eventually("the recorded response", secs(120), || {
-            let answer = self.ask(&self.nodes[0], method, call["path"].as_str().unwrap(), &call["body"]);
+            let (key, path) = (call["key"].as_str(), call["path"].as_str().unwrap());
+            let answer = self.ask_as(key, &self.nodes[0], method, path, &call["body"]);
             let differs = difference("status", &call["status"], &answer.status.into())
                 .or_else(|| difference("the body", &call["answer"], &answer.body));
             let Some(differs) = differs else { return Some(()) };
@@ -138,7 +150,8 @@ impl Restarted {
         let address = output.rsplit_once("Redis clients on ").unwrap().1.split_whitespace().next().unwrap();
         let socket = TcpStream::connect(address).unwrap();
         socket.set_read_timeout(Some(secs(40))).unwrap();
-        let tls = ClientConnection::new(self.tls.clone().unwrap(), "127.0.0.1".try_into().unwrap()).unwrap();
+        let config = self.tls.as_ref().unwrap().administrator.clone();
+        let tls = ClientConnection::new(config, "127.0.0.1".try_into().unwrap()).unwrap();
         let (mut stream, mut replies) = (StreamOwned::new(tls, socket), Vec::new());
         for words in [&json!(["AUTH", key]), command, &json!(["QUIT"])].map(|words| words.as_array().unwrap()) {
             write!(stream, "*{}\r\n", words.len()).unwrap();
@@ -152,13 +165,20 @@ impl Restarted {
 
     /// The first response other than 503.
     fn ask(&self, node: &Node, method: &str, path: &str, body: &Value) -> Answer {
+        self.ask_as(None, node, method, path, body)
+    }
+
+    /// As [`Self::ask`], with an API key, or else as the administrator.
+    fn ask_as(&self, key: Option<&str>, node: &Node, method: &str, path: &str, body: &Value) -> Answer {
+        let header = key.map(|key| format!("authorization: Bearer {key}\r\n")).unwrap_or_default();
         let body = (!body.is_null()).then(|| body.to_string());
-        let bytes = request(method, path, body.as_deref().map(str::as_bytes));
+        let bytes = request_with(&header, method, path, body.as_deref().map(str::as_bytes));
         let give_up = now() + secs(60);
         eventually("a response", secs(120), || {
             assert!(now() < give_up, "no response to {path}: {}", node.output());
             let connection = match &self.tls {
-                Some(tls) => Conn::open_tls(node.api_address, tls.clone()),
+                Some(tls) if key.is_some() => Conn::open_tls(node.api_address, tls.without_certificate.clone()),
+                Some(tls) => Conn::open_tls(node.api_address, tls.administrator.clone()),
                 None => Conn::open(node.api_address),
             };
             connection.ok()?.call(&bytes, secs(40)).ok().filter(|answer| answer.status != 503)
@@ -187,12 +207,15 @@ fn replace_if_expired(release: Release, certs: &Path) {
     }
 }
 
-fn administrator(certs: &Path) -> Arc<ClientConfig> {
-    let (admin, mut roots) = (certs.join("admin.pem"), RootCertStore::empty());
-    roots.add(CertificateDer::from_pem_file(certs.join("ca.pem")).unwrap()).unwrap();
-    let (certificate, key) = (CertificateDer::from_pem_file(&admin), PrivateKeyDer::from_pem_file(&admin));
-    #[expect(deprecated, reason = "the same as in the product")]
-    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
-    Arc::new(config.with_client_auth_cert(vec![certificate.unwrap()], key.unwrap()).unwrap())
+impl Tls {
+    fn of(certs: &Path) -> Self {
+        let (admin, mut roots) = (certs.join("admin.pem"), RootCertStore::empty());
+        roots.add(CertificateDer::from_pem_file(certs.join("ca.pem")).unwrap()).unwrap();
+        let (certificate, key) = (CertificateDer::from_pem_file(&admin), PrivateKeyDer::from_pem_file(&admin));
+        #[expect(deprecated, reason = "the same as in the product")]
+        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
+        let administrator = config.clone().with_client_auth_cert(vec![certificate.unwrap()], key.unwrap()).unwrap();
+        Self { administrator: Arc::new(administrator), without_certificate: Arc::new(config.with_no_client_auth()) }
+    }
 }

@@ -14,8 +14,14 @@ use tempfile::TempDir;
 
 use crate::harness::clock::secs;
 
-const RELEASES: [Release; 5] =
-    [Release("3dbcc9b"), Release("4c4eb8b"), Release("df7ef9a"), Release("7a86b8b"), Release("9f7ba7ec")];
+const RELEASES: [Release; 6] = [
+    Release("3dbcc9b"),
+    Release("4c4eb8b"),
+    Release("df7ef9a"),
+    Release("7a86b8b"),
+    Release("9f7ba7ec"),
+    Release("d2658352"),
+];
 
 /// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
 const VARYING: &str = "allowed applied built_at bytes clock_skew_ms committed disk_bytes entries index lag \
@@ -70,9 +76,9 @@ fn job_lists(recorded: &Value) -> impl Iterator<Item = (&str, &Value)> {
     answers(recorded).filter(move |(path, _)| starts.iter().any(|start| path.starts_with(start)))
 }
 
-/// The path and the response of each recorded call.
+/// The path and the response of each recorded call of the administrator. An API key sees only a part of a list.
 fn answers(recorded: &Value) -> impl Iterator<Item = (&str, &Value)> {
-    let calls = recorded["calls"].as_array().unwrap().iter();
+    let calls = recorded["calls"].as_array().unwrap().iter().filter(|call| call["key"].is_null());
     calls.map(|call| (call["path"].as_str().unwrap(), &call["answer"]))
 }
 
@@ -99,6 +105,10 @@ fn difference(field: &str, old: &Value, new: &Value) -> Option<String> {
                 Some(new) => difference(field, old, new),
                 None => Some(format!("{field} is missing")),
             });
+        }
+        // More may come, as when the recorded certificates get old, or when there is a higher level to upgrade to.
+        (Value::Array(old), Value::Array(new)) if field == "warnings" => {
+            old.iter().all(|old| new.iter().any(|new| difference("a warning", old, new).is_none()))
         }
         (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
             return old.iter().zip(new).find_map(|(old, new)| difference(field, old, new));

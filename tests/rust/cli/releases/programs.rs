@@ -8,6 +8,8 @@ mod program_4c4eb8b;
 mod program_7a86b8b;
 #[path = "../../../releases/9f7ba7ec/program.rs"]
 mod program_9f7ba7ec;
+#[path = "../../../releases/d2658352/program.rs"]
+mod program_d2658352;
 #[path = "../../../releases/df7ef9a/program.rs"]
 mod program_df7ef9a;
 #[expect(dead_code, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
@@ -21,6 +23,10 @@ mod signatures_7a86b8b;
 #[expect(clippy::needless_lifetimes, reason = "generated")]
 #[path = "../../../releases/9f7ba7ec/signatures/mod.rs"]
 mod signatures_9f7ba7ec;
+#[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
+#[expect(clippy::needless_lifetimes, reason = "generated")]
+#[path = "../../../releases/d2658352/signatures/mod.rs"]
+mod signatures_d2658352;
 #[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
 #[path = "../../../releases/df7ef9a/signatures/mod.rs"]
 mod signatures_df7ef9a;
@@ -41,4 +47,5 @@ fn the_rust_program_of_each_release_still_works() {
     runtime.block_on(program_df7ef9a::run(&endpoint));
     runtime.block_on(program_7a86b8b::run(&endpoint));
     runtime.block_on(program_9f7ba7ec::run(&endpoint));
+    runtime.block_on(program_d2658352::run(&endpoint));
 }
