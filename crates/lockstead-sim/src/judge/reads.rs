@@ -10,7 +10,7 @@ use crate::trace::fail;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct WatchEvent {
-    position: Position,
+    pub(super) position: Position,
     lock: LockKey,
     change: Change,
     fence: Fence,

@@ -24,8 +24,8 @@ impl Judge {
     /// Forgets all but the committed log. None of the nodes or clients may still run.
     pub(crate) fn expect_revert(&mut self, term: u64) {
         let Self { log, wall_clocks, .. } = std::mem::replace(self, Self::new(self.plan.clone(), 1));
-        let Log { entries, times, tables, members, .. } = log;
-        self.log = Log { entries, times, tables, members, ..Log::default() };
+        let Log { entries, times, tables, events, members, .. } = log;
+        self.log = Log { entries, times, tables, events, members, ..Log::default() };
         self.wall_clocks = wall_clocks;
         self.revert = Some(Revert { term, fork: None, is_judged: false });
     }
@@ -50,6 +50,7 @@ impl Judge {
         self.log.entries.truncate(position(fork));
         self.log.times.truncate(position(fork));
         self.log.tables.truncate(position(fork));
+        self.log.events.retain(|event| event.position.index < fork);
         self.log.residue = self.table().residue();
     }
 

@@ -19,7 +19,7 @@ use crate::world::{API_PORT, World, sleep_ms};
 pub(crate) struct Caller {
     pub(crate) program: usize,
     pub(super) dice: Arc<Dice>,
-    pub(super) judge: SharedJudge,
+    pub(crate) judge: SharedJudge,
     client: Client,
     timeout_ms: u64,
     is_over: CancellationToken,

@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
+use crate::judge::Ending;
 use crate::programs::{Caller, Manner};
 use crate::trace::has_line;
 use crate::workload::{owner_of, request_id};
@@ -63,17 +64,16 @@ fn an_owner_gets_no_token_that_was_released_while_its_acquire_cancelled_a_copy()
 #[test]
 fn a_guard_with_a_chosen_request_id_gets_no_token_whose_release_is_still_on_its_way() {
     play_owner(|caller, delay| async move {
-        let mut order = caller.repeatable_order(4_000);
+        let mut order = caller.repeatable_order(60_000);
         order.lock = order.lock.request_id(request_id(order.serial, 0).as_str());
-        let first = caller.work_with_guard(&order, 0, Manner::Patient, 1_500).await.unwrap();
-        delay(300);
-        let next = async {
-            sleep_ms(5).await;
-            // The next acquire passes the release.
-            delay(0);
-            let second = caller.work_with_guard(&order, 0, Manner::Patient, 1_000).await.unwrap();
-            caller.release(second, Manner::Patient).await;
-        };
-        join(caller.release(first, Manner::Patient), next).await;
+        let (number, guard) = caller.work_with_guard(&order, 0, Manner::Patient, 10).await.unwrap();
+        // The release is stuck for longer than the client tries, and so is its repeat in the background.
+        delay(20_000);
+        caller.judge.lock().use_ends(number, Ending::Release);
+        guard.release().await.unwrap_err();
+        sleep_ms(5).await;
+        delay(0);
+        let second = caller.work_with_guard(&order, 0, Manner::Patient, 20_000).await.unwrap();
+        caller.release(second, Manner::Patient).await;
     });
 }
