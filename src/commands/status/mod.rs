@@ -71,7 +71,12 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
             Some(why) => {
                 Err(Failure::new(Exit::Unavailable, format!("not every member is back, so stop no other: {why}")))
             }
-            None => Ok(exit(&views)),
+            None => {
+                for id in args.wait.iter().flat_map(|_| wait::left_out(&views)) {
+                    say(&format!("going on without node {id}, which does not answer and is not among the endpoints"));
+                }
+                Ok(exit(&views))
+            }
         }
     })
 }

@@ -91,7 +91,7 @@ async fn obstacle(client: &Client, views: &Views, silence_max: Option<Duration>)
 ///
 /// There are none unless the endpoints show that the operator means it: all answer, and they lead to every other member.
 /// Behind a load balancer, the silent member may be the one that has just been restarted.
-fn left_out(views: &Views) -> Vec<u64> {
+pub(super) fn left_out(views: &Views) -> Vec<u64> {
     let cluster = &views.best.outcome;
     let unlisted: Vec<_> = cluster.members.iter().filter(|member| !views.is_at_endpoint(member.id)).collect();
     let are_silent = unlisted.iter().all(|member| member.reachable == Some(false));

@@ -46,6 +46,7 @@ fn the_gate_passes_without_a_dead_member_only_if_the_endpoints_leave_it_out_and_
     let others = cluster.apis_without(dead);
     let passed = run(&others, &["status", "--wait=1m"]).must_exit(0);
     assert!(passed.stdout.contains("DOES NOT ANSWER, 1 more can be lost"), "{passed:?}");
+    assert!(passed.stderr.contains(&format!("going on without node {dead}")), "{passed:?}");
 
     let without = |cluster: &Cluster, ids: [u64; 2]| {
         cluster.ids().into_iter().filter(|id| !ids.contains(id)).map(|id| cluster.api(id)).collect::<Vec<_>>()
