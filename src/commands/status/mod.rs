@@ -67,17 +67,13 @@ pub(crate) fn run(args: &StatusArgs) -> Result<Exit, Failure> {
             say_faults_of_endpoints(&views);
             views.warnings().iter().for_each(|warning| say(warning));
         }
-        match obstacle {
-            Some(why) => {
-                Err(Failure::new(Exit::Unavailable, format!("not every member is back, so stop no other: {why}")))
-            }
-            None => {
-                for id in args.wait.iter().flat_map(|_| wait::left_out(&views)) {
-                    say(&format!("going on without node {id}, which does not answer and is not among the endpoints"));
-                }
-                Ok(exit(&views))
-            }
+        if let Some(why) = obstacle {
+            return Err(Failure::new(Exit::Unavailable, format!("not every member is back, so stop no other: {why}")));
         }
+        for id in args.wait.iter().flat_map(|_| wait::left_out(&views)) {
+            say(&format!("going on without node {id}, which does not answer and is not among the endpoints"));
+        }
+        Ok(exit(&views))
     })
 }
 

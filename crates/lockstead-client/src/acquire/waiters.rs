@@ -80,9 +80,9 @@ impl Waiters {
         request: &Acquire,
         terms: &AcquireTerms,
         holds: Option<&OwnHolds>,
-        waited: Duration,
+        elapsed: Duration,
     ) -> Waiter<'_> {
-        let wait_left = request.wait.length().map(|length| length.saturating_sub(waited));
+        let wait_left = request.wait.length().map(|length| length.saturating_sub(elapsed));
         let wait_end = wait_left.and_then(|left| Instant::now().checked_add(left));
         let key = Key::of(request, terms);
         let turns = self.join(&key);

@@ -161,7 +161,9 @@ async fn compact(stage: &Stage, at: usize) {
 /// Puts the nodes 1 and 2 back to before `lost`, and lets them go on without node 3. That is returned, still down.
 async fn fork(stage: &Stage, lost: impl AsyncFnOnce()) -> Damage {
     stage.world.is_judged.set(false);
-    ALL.into_iter().for_each(|at| stage.let_leave(at));
+    for at in ALL {
+        stage.let_leave(at);
+    }
     let earlier = snapshot(stage, &[1, 2]);
     lost().await;
     let latest = stage.kill(&[3]);
