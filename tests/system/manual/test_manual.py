@@ -59,6 +59,14 @@ def test_search_works_without_a_network(site: Path, width_px: int) -> None:
     run("node", Path(__file__).with_name("search.mjs"), site.as_uri(), width_px)
 
 
+@pytest.mark.needs(*BROWSER)
+@pytest.mark.parametrize("width_px", [1280, 375], ids=["desktop", "phone"])
+def test_no_table_or_diagram_is_cut_off(site: Path, width_px: int) -> None:
+    # Loading every page would take long. These have the diagram that users see, and the widest tables.
+    pages = (site / f"docs/{name}.html" for name in ("guarantees", "clients", "cli", "configuration"))
+    run("node", Path(__file__).with_name("layout.mjs"), width_px, *(page.as_uri() for page in pages))
+
+
 @pytest.mark.parametrize(
     ("page", "text", "error"),
     [
