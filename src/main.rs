@@ -53,7 +53,7 @@ fn run() -> Result<Exit, Failure> {
         Command::Exec(args) => exec::run(&args),
         // `exec` acts on the end of its holder, so that must not wait for a reader of stderr.
         Command::ExecHold(args) => exec::hold(&args).unwrap_or_else(Failure::report).now(),
-        Command::ExecRelay { group } => exec::relay(group),
+        Command::ExecRelay(args) => exec::relay(args.group),
         Command::ExecRun(args) => Err(exec::become_command(&args)),
         Command::Acquire(args) => acquire::run(args),
         Command::Release(args) => release::run(args),

@@ -1,6 +1,6 @@
 //! The list of subcommands. The doc comments here are the text of `--help`.
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 
 use crate::commands::{
     acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
@@ -55,11 +55,7 @@ pub(crate) enum Command {
     ExecRun(exec::ExecRunArgs),
     /// The part of `exec` that passes the terminal's signals on.
     #[command(hide = true)]
-    ExecRelay {
-        /// The process group of exec.
-        #[arg(value_parser = clap::value_parser!(i32).range(1..))]
-        group: i32,
-    },
+    ExecRelay(exec::ExecRelayArgs),
     /// Acquire a lock and print its token.
     #[command(after_help = acquire::AFTER_HELP)]
     Acquire(acquire::AcquireArgs),
@@ -143,6 +139,18 @@ pub(crate) enum Command {
     Completion(completion::CompletionArgs),
     /// Write manual pages into a directory.
     Man(man::ManArgs),
+}
+
+/// The parser of this subcommand alone, if it is `exec` or one of its parts.
+pub(super) fn part_of_exec(name: &str) -> Option<clap::Command> {
+    let command = clap::Command::new(name.to_owned());
+    match name {
+        "exec" => Some(exec::ExecArgs::augment_args(command)),
+        "exec-hold" => Some(exec::ExecHoldArgs::augment_args(command).hide(true)),
+        "exec-run" => Some(exec::ExecRunArgs::augment_args(command).hide(true)),
+        "exec-relay" => Some(exec::ExecRelayArgs::augment_args(command).hide(true)),
+        _ => None,
+    }
 }
 
 /// Parses the words after `lockstead`, for the tests of a subcommand's options.

@@ -1,5 +1,6 @@
 //! The parsing of the arguments and the environment, with warnings about input that is probably a mistake.
 
+use std::cell::LazyCell;
 use std::env;
 use std::ffi::{OsStr, OsString};
 
@@ -22,8 +23,10 @@ const FENCE: &str = "LOCKSTEAD_FENCE";
 /// Returns the command to run, and warnings about its input. Exits after printing the help, or a mistake that clap
 /// finds.
 pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
+    if let Some(read) = read_exec() {
+        return Ok(read);
+    }
     let mut all = help::command();
-    let known = variables(&all);
     if let Some(serve) = all.find_subcommand_mut("serve") {
         // Compose and Helm leave a variable empty if it has no value.
         let unset_if_empty =
@@ -31,14 +34,26 @@ pub(crate) fn read() -> Result<(args::Command, Vec<String>), Failure> {
         *serve = std::mem::take(serve).mut_args(unset_if_empty);
     }
     let words = with_command_first(&all, env::args_os().collect());
-    let mut all = serve::with_directory_of_unit(serve::with_file(all, &words)?, &words);
+    if words.get(1).is_some_and(|command| command == "serve") {
+        all = serve::with_directory_of_unit(serve::with_file(all, &words)?, &words);
+    }
     let given = all.try_get_matches_from_mut(&words).or_else(|error| of_a_file_lock(&words).ok_or(error));
     let given = given.unwrap_or_else(|error| exit_with(error, &words));
     let command = Cli::from_arg_matches(&given).unwrap_or_else(|error| exit_with(error, &words)).command;
     if let args::Command::Serve(options) = &command {
         check_empty_variables(options).map_err(Failure::usage)?;
     }
-    Ok((command, warnings(&all, &given, &known)))
+    Ok((command, warnings(&all, &given)))
+}
+
+/// Reads a correct line of `exec`, or of one of its parts. One `exec` starts the program three times, and the parser of all
+/// commands would take most of each start. Help and mistakes are left to that parser.
+fn read_exec() -> Option<(args::Command, Vec<String>)> {
+    let mut words = env::args_os().collect();
+    move_behind_command(&mut words, 1);
+    let mut program = Command::new("lockstead").subcommand(args::part_of_exec(words.get(1)?.to_str()?)?);
+    let given = program.try_get_matches_from_mut(words).ok()?;
+    Some((Cli::from_arg_matches(&given).ok()?.command, warnings(&program, &given)))
 }
 
 /// Reads a line with `--file` as if `LOCKSTEAD_ENDPOINTS` were unset. That variable has no effect there, and may be empty.
@@ -85,32 +100,34 @@ fn variables(command: &Command) -> Vec<String> {
     own.chain(command.get_subcommands().flat_map(variables)).collect()
 }
 
-fn warnings(command: &Command, given: &ArgMatches, known: &[String]) -> Vec<String> {
+fn warnings(command: &Command, given: &ArgMatches) -> Vec<String> {
     if let Some((name, given)) = given.subcommand() {
         // The hidden subcommands of `exec` get the same input as `exec`, which has warned already.
         let shown = command.find_subcommand(name).filter(|sub| !sub.is_hide_set());
-        return shown.map(|sub| warnings(sub, given, known)).unwrap_or_default();
+        return shown.map(|sub| warnings(sub, given)).unwrap_or_default();
     }
     let months = command.get_arguments().filter_map(|option| {
         option.get_value_names().filter(|names| names.iter().any(|name| name == "DURATION"))?;
         let text = given.get_raw(option.get_id().as_str())?.next()?.to_str()?;
         Some(format!("--{}: {}", option.get_long()?, duration::warning(text)?))
     });
-    months.chain(misspelt_variables(command, known)).collect()
+    months.chain(misspelt_variables(command)).collect()
 }
 
 /// Only near misses get a warning: Kubernetes sets `LOCKSTEAD_PORT` and more for a service of that name.
-fn misspelt_variables(command: &Command, known: &[String]) -> Vec<String> {
+fn misspelt_variables(command: &Command) -> Vec<String> {
     let mut wanted = variables(command);
     if command.get_arguments().any(|option| option.get_id() == "endpoints") {
         wanted.extend(SECRETS.map(str::to_owned));
     }
     wanted.retain(|name| env::var_os(name).is_none());
     let set = env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    let unknown = set.filter(|name| !known.contains(name) && !SECRETS.contains(&name.as_str()) && name != FENCE);
+    let unknown = set.filter(|name| !SECRETS.contains(&name.as_str()) && name != FENCE);
+    let known = LazyCell::new(|| variables(&help::command()));
     let warning = |name: String| {
         let meant: Vec<_> = wanted.iter().map(String::as_str).filter(|wanted| is_near(&name, wanted)).collect();
-        (!meant.is_empty()).then(|| format!("{} is ignored: did you mean {}?", escaped(&name), meant.join(" or ")))
+        (!meant.is_empty() && !known.contains(&name))
+            .then(|| format!("{} is ignored: did you mean {}?", escaped(&name), meant.join(" or ")))
     };
     unknown.filter_map(warning).collect()
 }

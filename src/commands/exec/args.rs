@@ -321,3 +321,10 @@ pub(crate) struct ExecRunArgs {
     #[arg(last = true, required = true)]
     pub(super) command: Vec<OsString>,
 }
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ExecRelayArgs {
+    /// The process group of exec.
+    #[arg(value_parser = clap::value_parser!(i32).range(1..))]
+    pub(crate) group: i32,
+}

@@ -56,7 +56,7 @@ use schedule::Schedule;
 use supervisor::Supervisor;
 use times::Times;
 
-pub(crate) use args::{AFTER_HELP, EXAMPLES, ExecArgs, ExecHoldArgs, ExecRunArgs};
+pub(crate) use args::{AFTER_HELP, EXAMPLES, ExecArgs, ExecHoldArgs, ExecRelayArgs, ExecRunArgs};
 pub(crate) use command::become_command;
 pub(crate) use holder::run as hold;
 pub(crate) use relay::run as relay;
