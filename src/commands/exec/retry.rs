@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use lockstead_client::Client;
-use lockstead_client::api::PastHold;
+use lockstead_client::api::{LockMode, PastHold};
 
 use super::args::ExecArgs;
 use crate::holders::{hints, labels};
@@ -54,8 +54,8 @@ impl Earlier {
         (!names.is_empty() && !wait.is_zero()).then_some(Untried { names, wait })
     }
 
-    /// With `--sequence`, fails if one of the locks was granted without this number since the last run. If the history
-    /// can't tell, it only warns, because retries must also work on a cluster without a history.
+    /// With `--sequence`, fails if one of the locks was held exclusively without this number since the last run. If the
+    /// history can't tell, it only warns, because retries must also work on a cluster without a history.
     ///
     /// Only with the `fence` of the retry's own grant is it sure that every such hold has ended, and is in the history. But
     /// that grant stores the number again, so the holder also asks before it.
@@ -70,7 +70,8 @@ impl Earlier {
             return Ok(());
         }
         let is_rollback = |hold: &&PastHold| {
-            hold.fence.0 > last_run && hold.why != "given_back" && !hints::has_sequence(&hold.metadata, number)
+            let may_have_written = hold.mode == LockMode::Exclusive && hold.why != "given_back";
+            may_have_written && hold.fence.0 > last_run && !hints::has_sequence(&hold.metadata, number)
         };
         let mut doubt = None;
         for name in args.terms.names(&args.name) {

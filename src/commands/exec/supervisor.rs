@@ -62,6 +62,8 @@ struct Run<'a> {
     has_retry_left: bool,
     /// The command's own exit, if it has ended by itself.
     command_exit: Option<Exit>,
+    /// Whether exec has received a SIGHUP. That means "reload" to some commands, and cancels those that die of it.
+    has_hangup: bool,
 }
 
 /// The end of a run.
@@ -74,7 +76,11 @@ struct Ran {
 impl Run<'_> {
     /// A command that exited with 0 has done its work, whatever became of the processes that it left.
     fn wants_retry(&self) -> bool {
-        self.has_retry_left && self.command_exit.is_none_or(|exit| !matches!(exit.code(), 0 | 126 | 127 | 130 | 131))
+        match self.command_exit.map(Exit::code) {
+            Some(0 | 126 | 127 | 130 | 131) => false,
+            Some(129) if self.has_hangup => false,
+            _ => self.has_retry_left,
+        }
     }
 }
 
@@ -262,7 +268,15 @@ impl<'a> Supervisor<'a> {
         }
         command.send(Signal::CONT);
         let job = Job::of_this_exec(self.children, command.clone(), lock.fence, &self.args.leave);
-        Ok(Run { lock, command, job, relay, has_retry_left: retry < self.args.retries, command_exit: None })
+        Ok(Run {
+            lock,
+            command,
+            job,
+            relay,
+            has_retry_left: retry < self.args.retries,
+            command_exit: None,
+            has_hangup: false,
+        })
     }
 
     async fn until_command_ends(&mut self, run: &mut Run<'_>) -> Result<Exit, LockLost> {
@@ -376,6 +390,7 @@ impl<'a> Supervisor<'a> {
         if is_interruption {
             self.interruption = Some(received);
         }
+        run.has_hangup |= received.signal == Signal::HUP;
         let is_relayed = run.relay.as_ref().is_some_and(|it| received.sender == Sender::Process(Some(it.process.id)))
             || self.terminal.as_ref().is_some_and(|terminal| terminal.seems_typed(received, run.command.id));
         match received.signal {

@@ -1,5 +1,6 @@
-//! Retries beside a rollback, and in a pool that is busy.
+//! Retries beside a rollback, after a hangup, and in a pool that is busy.
 
+use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::cli::job_end::Line;
@@ -7,10 +8,10 @@ use crate::cli::terms::{must_contain, words};
 use crate::harness::cluster::{Cluster, Setup};
 
 #[test]
-fn only_a_grant_without_the_number_ends_the_retries_of_a_deployment() {
+fn only_an_exclusive_grant_without_the_number_ends_the_retries_of_a_deployment() {
     let cluster = Cluster::start(1);
     let place = cluster.api(1).address.to_string();
-    for (between, is_retried) in [("shop", false), ("db", false), ("shop --sequence 42", true)] {
+    for (between, is_retried) in [("shop", false), ("db", false), ("shop --sequence 42", true), ("db --shared", true)] {
         let options = "--also db --sequence 42 --wait 5m --retries 1 --skip-ok --quiet";
         let mut build =
             Line::start(&place, &format!("lockstead exec shop {options} -- sh -c 'echo 42; read a; exit 3'"));
@@ -18,7 +19,7 @@ fn only_a_grant_without_the_number_ends_the_retries_of_a_deployment() {
         let mut other = Line::start(&place, &format!("lockstead exec {between} --wait 5m -- true"));
         cluster.wait_until_waiting(1);
         let shown = words(&cluster.apis(), "get shop").stdout;
-        assert_eq!(shown.contains(", sequence 42\n"), is_retried, "{shown}");
+        assert_eq!(shown.contains(", sequence 42\n"), between.contains("42"), "{shown}");
         build.close_stdin();
         assert_eq!(build.end(), (Some(3), "42\n".repeat(is_retried.into())), "{between}");
         let said = build.rest_of_stderr();
@@ -61,4 +62,18 @@ fn a_retry_waits_a_while_for_a_busy_lock_of_its_pool_but_not_for_a_paused_one() 
     }
     words(&cluster.apis(), "pause good --reason repair").must_exit(0);
     assert_eq!(job(&places[0], "forever").end(), (Some(1), "broken\nbroken\n".into()));
+}
+
+#[test]
+fn only_a_command_that_dies_of_a_hangup_sent_to_exec_is_not_retried() {
+    let home = TempDir::new().unwrap();
+    let place = format!("file://{}", home.path().display());
+    let start = |job: &str| Line::start(&place, &format!("lockstead exec L --retries 1 -- sh -c '{job}'"));
+    let mut cancelled = start("echo run; read a");
+    cancelled.prints();
+    cancelled.send(Signal::HUP);
+    assert_eq!(cancelled.end(), (Some(129), String::new()));
+    assert_eq!(start("echo run; kill -HUP $$").end(), (Some(129), "run\nrun\n".into()));
+    let reloaded = r#"trap "echo run; exit 3" HUP; kill -HUP $PPID; while sleep 0.01; do :; done"#;
+    assert_eq!(start(reloaded).end(), (Some(3), "run\nrun\n".into()));
 }
