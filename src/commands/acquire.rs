@@ -132,7 +132,7 @@ async fn acquire(name: String, args: AcquireArgs) -> Result<Exit, Failure> {
                 print(&reply.body).await?;
             }
             say(&refused_line(&request.name, &given_terms, &refused));
-            if !may_wait && matches!(refused, NotAcquired::Held(_)) && options::timeout::is_given(0) {
+            if !may_wait && matches!(refused, NotAcquired::Held(_)) && options::is_given("--timeout", 0) {
                 say(options::timeout::HINT);
             }
             Ok(match refused {

@@ -78,6 +78,14 @@ impl TermsArgs {
         {
             say(&format!("warning: --any-of has only the one lock {}: separate names by commas", quoted(only)));
         }
+        for name in names.iter().filter(|name| name.ends_with(['\r', '\n'])) {
+            say(&format!(
+                "warning: the name {} ends in a line break, so it is a different lock from {}. Check the line endings of \
+                 the file that it comes from",
+                quoted(name),
+                quoted(name.trim_end_matches(['\r', '\n']))
+            ));
+        }
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
             Some(pair) => Err(Failure::usage(format!("{option}: the name {} is given twice", quoted(pair[0])))),

@@ -3,22 +3,20 @@
 use std::env;
 use std::ffi::OsString;
 use std::os::fd::RawFd;
-use std::path::Path;
 use std::time::Duration;
 
 use clap::builder::ArgPredicate;
 use clap::{Args, ValueHint};
 use lockstead_client::Wait;
 use nix::sys::signal::Signal;
-use rustix::fs::{Access, access};
 
 use super::daemons;
 use super::retry::Earlier;
 use super::rewind::Bookmark;
 use super::schedule::Turn;
 use crate::holders::labels;
-use crate::options::{Backend, BackendArgs, FileArgs, TermsArgs, duration, timeout};
-use crate::output::{Exit, Failure, Screen, quoted, say};
+use crate::options::{Backend, BackendArgs, FileArgs, TermsArgs, duration};
+use crate::output::Failure;
 
 pub(crate) const AFTER_HELP: &str = "\
 The command gets LOCKSTEAD_FENCE, a fencing token that rises with each grant. Send it with every write. The system \
@@ -213,78 +211,9 @@ impl ExecArgs {
         }
         self
     }
-
-    /// Clap doesn't ask for `--schedule` beside an option that conflicts with it, and released versions accept such lines.
-    pub(super) fn warn_if_the_schedule_is_missing(&self) {
-        for (option, is_given) in [
-            ("--zone", self.zone.is_some()),
-            ("--catch-up", self.catch_up),
-            ("--start-within", self.start_within.is_some()),
-            ("--overdue-after", self.overdue_after.is_some()),
-        ] {
-            if is_given && self.schedule.is_none() {
-                say(&format!("warning: {option} has no effect without --schedule"));
-            }
-        }
-    }
-
-    /// Explains a `--timeout` that stands alone, but only on a terminal. It may well be correct, and cron would mail the
-    /// hint after every run.
-    pub(super) fn explain_timeout_at_the_start(&self) {
-        if self.explains_timeout_early() {
-            self.explain_timeout();
-        }
-    }
-
-    /// Explains `--timeout` after the message that the lock is held, unless the start has done so.
-    pub(super) fn explain_timeout_after_a_refusal(&self) {
-        if !self.explains_timeout_early() {
-            self.explain_timeout();
-        }
-    }
-
-    fn explains_timeout_early(&self) -> bool {
-        self.max_time.is_none() && Screen::of_stderr().is_some()
-    }
-
-    fn explain_timeout(&self) {
-        let may_wait = self.wait.length() != Some(Duration::ZERO) || (self.repeat && self.schedule.is_some());
-        if !may_wait && !self.quiet && timeout::is_given(self.command.len()) {
-            say(&format!("{}. To limit the command's time, use --max-time", timeout::HINT));
-        }
-    }
-
-    /// Refuses `exec build --file x.lock -- make` before it creates a file named `build`, if `x.lock` is no program.
-    pub(super) fn check_use_of_file(&self) -> Result<(), Failure> {
-        let words: Vec<_> = env::args_os().take_while(|word| word != "--").collect();
-        let [.., option, program] = &words[..] else { return Ok(()) };
-        if option != "--file" || *program != self.command[0] || self.command.get(1).is_none_or(|word| word != "--") {
-            return Ok(());
-        }
-        let Some(search_path) = env::var_os("PATH") else { return Ok(()) };
-        let mut places = env::split_paths(&search_path).map(|it| it.join(program)).chain([program.into()]);
-        if places.any(|place| access(place, Access::EXEC_OK).is_ok()) {
-            return Ok(());
-        }
-        let program = program.to_string_lossy();
-        let code = if program.contains('/') && Path::new(&*program).exists() { 126 } else { 127 };
-        let advice = format!("--file takes no value: to lock that file, leave {} out", quoted(&self.name));
-        Err(Failure::new(Exit::Command(code), format!("can't run {}. {advice}", quoted(&program))))
-    }
-
-    /// Warns if the lock's name comes after `--`, which only a name with a leading dash needs. If `$LOCK` is empty, `exec
-    /// $LOCK -- sh job.sh` takes a lock named `sh`.
-    pub(super) fn warn_if_the_name_is_missing(&self) {
-        if words_behind_dashes() > self.command.len() && !self.name.starts_with('-') {
-            let (name, command) = (quoted(&self.name), quoted(&self.command[0].to_string_lossy()));
-            say(&format!(
-                "no lock name stands before `--`, so the lock is {name} and the command is {command}. Is a variable empty?"
-            ));
-        }
-    }
 }
 
-fn words_behind_dashes() -> usize {
+pub(super) fn words_behind_dashes() -> usize {
     env::args_os().skip_while(|word| word != "--").skip(1).count()
 }
 

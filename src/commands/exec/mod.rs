@@ -34,6 +34,7 @@ mod job;
 mod lingering;
 mod lock;
 mod messages;
+mod mistakes;
 mod on_file;
 mod refusal;
 mod relay;
@@ -69,6 +70,7 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     let args = &args.clone().with_name_of_pool()?;
     args.warn_if_the_name_is_missing();
     args.warn_if_the_schedule_is_missing();
+    args.warn_of_options_after_the_command();
     args.explain_timeout_at_the_start();
     // The lock is renewed whatever its TTL, so this warning is not worth a mail from cron.
     if Screen::of_stderr().is_some() {
