@@ -74,7 +74,7 @@ fn behind_waiter(terms: &TermsArgs, own: &Labels, locks: &[LockState]) -> Option
 }
 
 /// The states of those of these locks that are held or waited for, as far as a node answers.
-pub(crate) async fn states(names: &[&str], client: &Client) -> Vec<LockState> {
+async fn states(names: &[&str], client: &Client) -> Vec<LockState> {
     join_all(names.iter().map(|name| look_up(name, client))).await.into_iter().flatten().flatten().collect()
 }
 

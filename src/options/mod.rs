@@ -26,4 +26,4 @@ pub(crate) use given::{is_given, is_option};
 pub(crate) use leading::move_behind_command;
 pub(crate) use prefix::{PrefixArgs, hint_at_name, hint_at_prefix, say_filtered};
 pub(crate) use terms::TermsArgs;
-pub(crate) use token::find_token;
+pub(crate) use token::{find_token, token_in_environment};

@@ -3,6 +3,7 @@
 use std::io::{IsTerminal, Read};
 
 use lockstead_client::api::Secret;
+use lockstead_core::Token;
 
 use crate::output::Failure;
 
@@ -17,6 +18,11 @@ pub(crate) fn find_token(flag: Option<String>) -> Result<Secret, Failure> {
         None if std::io::stdin().is_terminal() => Err(no_token("stdin is a terminal")),
         None => from_reader(std::io::stdin().lock()),
     }
+}
+
+/// The token in `LOCKSTEAD_TOKEN`, if that has the form of one.
+pub(crate) fn token_in_environment() -> Option<Secret> {
+    Token::parse(std::env::var(VARIABLE).ok()?.trim()).map(Secret::from)
 }
 
 fn from_reader(reader: impl Read) -> Result<Secret, Failure> {

@@ -60,13 +60,17 @@ impl Request<'_> {
                 acquired => return acquired,
             }
         }
-        // Inside another exec, a first try without a wait shows whether the enclosing exec blocks this one.
-        if !mark::enclosing_fences().is_empty() {
-            let tried = attempt(self.lock(self.labels()), messages, pending()).await;
-            let Err(Unacquired::Refused(NotAcquired::Held(refusal))) = &tried else { return tried };
-            if let Some(name) = in_the_way::enclosing_lock(self.args, refusal, self.client).await {
-                return Err(Unacquired::Nested(name));
-            }
+        let fences = mark::enclosing_fences();
+        let enclosing = tokio::select! {
+            found = in_the_way::filled_by(&fences, self.args, self.client) => found,
+            _exec_has_ended = messages.receive::<ExecMessage>() => return Err(Unacquired::ExecHasEnded),
+        };
+        if let Some(name) = enclosing.map_err(|error| Unacquired::Refused(error.into()))? {
+            // A wait would never end. The node is still asked, because it may refuse for another reason first.
+            return match attempt(self.lock(self.labels()), messages, pending()).await {
+                Err(Unacquired::Refused(NotAcquired::Held(lock))) if !lock.is_done => Err(Unacquired::Nested(name)),
+                tried => tried,
+            };
         }
         match (self.wait_for_lock(wait, messages).await, self.last_wait) {
             (Err(Unacquired::Refused(NotAcquired::Held(lock))), Some(wait)) if !lock.is_done => {

@@ -59,7 +59,7 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
             Ok(guard) => guard,
             Err(Unacquired::ExecHasEnded) => return Ok(Exit::Done),
             Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
-            Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error),
+            Err(Unacquired::Refused(error)) => return refusal::of_a_cluster(args, error, &client).await,
         };
         if let Err(exit) =
             unless_exec_ends(earlier.check_no_rollback(args, Some(guard.fence()), &client), &mut messages).await

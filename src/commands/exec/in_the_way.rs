@@ -3,14 +3,16 @@
 use std::future::pending;
 use std::time::Duration;
 
-use lockstead_client::api::{Holder, HolderBody, Holders, rfc3339};
-use lockstead_client::{Client, InTheWay};
+use futures::future::try_join_all;
+use lockstead_client::api::{Holder, HolderBody, rfc3339};
+use lockstead_client::{CallError, Claim, Client, Freshness, Renew, RenewOutcome};
 use tokio::time::{sleep, timeout};
 
 use super::args::ExecArgs;
 use super::schedule::Turn;
-use crate::holders::blockers::{LOOK_UP_TIME_MAX, SAY_AFTER, look_up, states};
-use crate::system::mark;
+use super::times::TTL_MIN;
+use crate::holders::blockers::{LOOK_UP_TIME_MAX, SAY_AFTER, look_up};
+use crate::options::token_in_environment;
 
 /// How often a scheduled job looks again while it can't tell who is in its way.
 const LOOK_UP_INTERVAL: Duration = Duration::from_secs(5);
@@ -38,25 +40,32 @@ async fn is_run_by_holder(name: &str, turn: &Turn, client: &Client) -> Option<bo
     }
 }
 
-/// The lock that this exec can't get because enclosing execs hold it, if there is one. A refusal shows only one lock,
-/// so the others are looked up. Of a pool, they must hold all.
-pub(super) async fn enclosing_lock(args: &ExecArgs, refusal: &InTheWay, client: &Client) -> Option<String> {
-    let fences = mark::enclosing_fences();
-    let encloses = |holder: &&Holder| !holder.body.done && fences.contains(&holder.body.fence.0);
-    let has_no_room =
-        |held: &Holders| !args.terms.fits_beside(held.holders.iter().filter(encloses).map(|holder| &holder.terms));
-    if args.terms.is_pool() {
-        let locks = states(&args.terms.names(&args.name), client).await;
-        let full = locks.iter().filter(|lock| has_no_room(&lock.held)).count();
-        return (full == args.terms.pool().len()).then(|| refusal.name.clone());
+/// The lock that this exec can't get because of the holds with these fences alone, if there is one. Of a pool, they must
+/// fill all locks.
+pub(super) async fn filled_by(fences: &[u64], args: &ExecArgs, client: &Client) -> Result<Option<String>, CallError> {
+    if fences.is_empty() {
+        return Ok(None);
     }
-    if has_no_room(&refusal.held) {
-        return Some(refusal.name.clone());
+    let names = args.terms.names(&args.name);
+    let replies = try_join_all(names.iter().map(|name| client.lock_state(name, Freshness::Linearizable))).await?;
+    let is_own = |holder: &&Holder| !holder.body.done && fences.contains(&holder.body.fence.0);
+    let mut full: Vec<_> = replies.into_iter().filter_map(|reply| reply.outcome).collect();
+    full.retain(|lock| !args.terms.fits_beside(lock.held.holders.iter().filter(is_own).map(|holder| &holder.terms)));
+    if args.terms.is_pool() && full.len() < names.len() {
+        return Ok(None);
     }
-    let mut others = args.terms.names(&args.name);
-    // The refusal of a paused lock shows no holders.
-    others.retain(|name| *name != refusal.name || refusal.paused.is_some());
-    states(&others, client).await.into_iter().find(|lock| has_no_room(&lock.held)).map(|lock| lock.name)
+    Ok(full.into_iter().next().map(|lock| lock.name))
+}
+
+/// As [`filled_by`], for the hold on the lock `name` whose token is in `LOCKSTEAD_TOKEN`.
+pub(super) async fn filled_by_token(name: &str, args: &ExecArgs, client: &Client) -> Result<Option<String>, CallError> {
+    let Some(token) = token_in_environment() else { return Ok(None) };
+    // Only a renewal tells which hold a token is for. With the shortest TTL, it leaves the deadline as it is.
+    let renewal = Renew { name: name.to_owned(), claim: Claim::Token(token), ttl: Some(TTL_MIN), done: false };
+    match client.renew(&renewal).await?.outcome {
+        RenewOutcome::Renewed(renewed) => filled_by(&[renewed.answer.fence.0], args, client).await,
+        RenewOutcome::NotHolder => Ok(None),
+    }
 }
 
 /// The holders of a lock; `None` if no node answers.

@@ -45,8 +45,6 @@ mod supervisor;
 mod terminal;
 mod times;
 
-use std::time::Duration;
-
 use crate::options::{Backend, client, duration};
 use crate::output::{Exit, Failure, Screen, format_duration};
 use crate::runtime::on_this_thread;
@@ -55,15 +53,12 @@ use declare::Declaration;
 use inputs::Inputs;
 use schedule::Schedule;
 use supervisor::Supervisor;
-use times::Times;
+use times::{TTL_MIN, Times};
 
 pub(crate) use args::{AFTER_HELP, EXAMPLES, ExecArgs, ExecHoldArgs, ExecRelayArgs, ExecRunArgs};
 pub(crate) use command::become_command;
 pub(crate) use holder::run as hold;
 pub(crate) use relay::run as relay;
-
-/// The shortest `--keep`, which is the shortest TTL that a node accepts.
-const KEEP_MIN: Duration = Duration::from_millis(100);
 
 /// Runs a command while holding a lock.
 pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
@@ -79,8 +74,8 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
     args.check_use_of_file()?;
     let times = Times::of(args)?;
     args.terms.check(&args.name)?;
-    if args.keep.is_some_and(|keep| keep < KEEP_MIN) {
-        return Err(Failure::usage(format!("--keep must be at least {}", format_duration(KEEP_MIN))));
+    if args.keep.is_some_and(|keep| keep < TTL_MIN) {
+        return Err(Failure::usage(format!("--keep must be at least {}", format_duration(TTL_MIN))));
     }
     if args.keep.is_some_and(|keep| args.wait.length().is_none_or(|wait| wait >= keep)) {
         return Err(Failure::usage("--wait must be shorter than --keep, or the command runs twice in one period"));

@@ -5,6 +5,8 @@ use std::time::Duration;
 use super::args::ExecArgs;
 use crate::output::{Failure, format_duration};
 
+/// The shortest TTL that a node accepts.
+pub(super) const TTL_MIN: Duration = Duration::from_millis(100);
 /// The TTL that a node uses if the request gives zero.
 const TTL_DEFAULT: Duration = Duration::from_secs(30);
 const GRACE_MAX: Duration = Duration::from_secs(5);
