@@ -37,7 +37,7 @@ pub(crate) fn holder(hold: &Hold) -> String {
 }
 
 /// The processes that keep a lock after the one named in its metadata has ended.
-fn inheritors(hold: &Hold) -> Vec<Process> {
+pub(crate) fn inheritors(hold: &Hold) -> Vec<Process> {
     let (lockers, others): (Vec<_>, Vec<_>) = Process::all().into_iter().partition(|it| it.has_locked(&hold.path));
     if lockers.iter().any(|locker| locker.has_id(hold.metadata.owner_pid)) {
         return Vec::new();

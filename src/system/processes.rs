@@ -15,8 +15,8 @@ use rustix::process::{Pid, getpid};
 use super::files::read_lossy;
 
 /// A message names at most this many processes.
-const NAMED_MAX: usize = 10;
-const NAME_BYTES_MAX: usize = 15;
+pub(crate) const NAMED_MAX: usize = 10;
+pub(crate) const NAME_BYTES_MAX: usize = 15;
 
 /// One process, at the moment when it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]

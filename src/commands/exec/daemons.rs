@@ -7,13 +7,15 @@
 //! GnuPG's daemons and SSH's control master serve all programs of their user, whichever job has started them. So they
 //! are left alone. Only those who are told its socket use an `ssh-agent`, so that ends with its job.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use nix::unistd::getsid;
 use rustix::process::Pid;
 use serde::{Deserialize, Serialize};
 
-use crate::system::processes::{Process, descendants};
+use crate::output::shell_word;
+use crate::system::mark::HOLDER_NAME;
+use crate::system::processes::{NAME_BYTES_MAX, NAMED_MAX, Process, descendants};
 
 const OF_GNUPG: [&str; 5] = ["gpg-agent", "dirmngr", "keyboxd", "scdaemon", "tpm2daemon"];
 
@@ -103,9 +105,31 @@ fn take_daemons(all: &mut Vec<Process>, command: Option<Pid>, is_daemon: impl Fn
     all.extract_if(.., |process| daemons.contains(&process.id) || below.contains(&process.id)).collect()
 }
 
-/// Reads a value of `--leave`.
+/// The end of a message about leftover processes, with the `--leave` for those that lead a session; empty if none does.
+/// A daemon's name is often not that of its command: Gradle's is `java`.
+pub(super) fn advice(work: &[Process]) -> String {
+    let leaders = || work.iter().filter(|process| leads_session(process) && process.name != HOLDER_NAME);
+    // The shells in tmux lead sessions too, but they go with its server.
+    let below = descendants(work, &leaders().map(|leader| leader.id).collect());
+    let names =
+        leaders().filter(|leader| !below.contains(&leader.id)).filter_map(|leader| parse_name(&leader.name).ok());
+    let option = |name: String| {
+        let separator = if name.starts_with('-') { '=' } else { ' ' };
+        format!("--leave{separator}{}", shell_word(name.as_ref()))
+    };
+    let options: Vec<_> = names.collect::<BTreeSet<_>>().into_iter().take(NAMED_MAX).map(option).collect();
+    if options.is_empty() {
+        return String::new();
+    }
+    format!(". To let a daemon run on without the lock, add `{}`", options.join(" "))
+}
+
+/// Reads a value of `--leave`. A process may have a title for its name, such as `node /srv/app.js`, and the kernel may have
+/// cut that after a space.
 pub(super) fn parse_name(name: &str) -> Result<String, &'static str> {
-    if name.is_empty() || name.contains(['/', ',']) || name.trim() != name {
+    let program = name.split(char::is_whitespace).next().unwrap_or_default();
+    let has_stray_space = name.trim_end() != name && name.len() < NAME_BYTES_MAX;
+    if program.is_empty() || program.contains(['/', ',']) || has_stray_space {
         return Err("give one program's name without its directory, as `ps -e` shows it. Repeat --leave for others");
     }
     Ok(name.to_owned())

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use super::args::ExecArgs;
 use super::on_file::HeldFile;
 use super::retry::Earlier;
-use super::{file_owner, refusal};
+use super::{daemons, file_owner, refusal};
 use crate::holders::blockers::{SAY_AFTER, waiting_for_pool};
 use crate::holders::file_locks::{self, held_line, unusable};
 use crate::holders::none_is_free;
@@ -138,13 +138,14 @@ fn waiting_line(files: &Files, name: &str) -> String {
 /// A daemon that keeps a lock makes every later run a skip, which `--skip-ok` and `--quiet` would hide.
 fn warn_of_leftovers(files: &Files, names: &[&str]) {
     for name in names {
-        if let Some(processes) = hold(files, name).as_ref().and_then(file_locks::left_behind) {
-            let advice = "If that is a daemon, end it, and add --leave with its name";
-            say(&format!(
-                "warning: the job that took {} has ended, but left it to {processes}. {advice}",
-                quoted(name)
-            ));
-        }
+        let Some(hold) = hold(files, name) else { continue };
+        let Some(processes) = file_locks::left_behind(&hold) else { continue };
+        let exact = Some(daemons::advice(&file_locks::inheritors(&hold))).filter(|advice| !advice.is_empty());
+        let advice = exact.as_deref().unwrap_or(", and add --leave with its name");
+        say(&format!(
+            "warning: the job that took {} has ended, but left it to {processes}. If that is a daemon, end it{advice}",
+            quoted(name)
+        ));
     }
 }
 

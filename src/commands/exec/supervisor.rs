@@ -16,7 +16,6 @@ use tokio::time::{sleep, timeout};
 
 use super::args::ExecArgs;
 use super::children::{Children, Started};
-use super::command;
 use super::holder::GIVE_UP_TIME_MAX;
 use super::inputs::Inputs;
 use super::job::Job;
@@ -28,6 +27,7 @@ use super::retry::Earlier;
 use super::schedule::Turn;
 use super::terminal::{Terminal, suspend};
 use super::times::Times;
+use super::{command, daemons};
 use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::system::processes::named;
 use crate::system::{Inbox, Received, Sender, is_ignored};
@@ -187,7 +187,11 @@ impl<'a> Supervisor<'a> {
         let stays_held = format!("The lock {name} stays held until they end");
         match timeout(time_max, self.until_job_ends(run)).await {
             Err(_) => {
-                say(&format!("{name} has run for {}, its --max-time: stopping the command", format_duration(time_max)));
+                let advice = run.command_exit.map(|_| daemons::advice(&run.job.work())).unwrap_or_default();
+                say(&format!(
+                    "{name} has run for {}, its --max-time: stopping the command{advice}",
+                    format_duration(time_max)
+                ));
                 self.stop(run, &stays_held).await;
                 Ok(Exit::TimedOut)
             }
@@ -199,9 +203,11 @@ impl<'a> Supervisor<'a> {
             Ok(Ok(exit)) => {
                 let is_cut_short = !run.job.is_gone();
                 if is_cut_short {
-                    let left = named(&run.job.work());
+                    let work = run.job.work();
+                    let left = named(&work);
+                    let advice = daemons::advice(&work);
                     say(&format!(
-                        "stopping what the command left running: {left}. --drain sets how long exec waits for it"
+                        "stopping what the command left running: {left}. --drain sets how long exec waits for it{advice}"
                     ));
                 }
                 self.stop(run, &stays_held).await;
@@ -321,9 +327,9 @@ impl<'a> Supervisor<'a> {
                 () = &mut slow, if !is_announced && !self.args.quiet => {
                     is_announced = true;
                     let limit = limit.map_or_else(String::new, |limit| format!(" up to {}", format_duration(limit)));
-                    let left = named(&run.job.work());
+                    let work = run.job.work();
                     if !run.job.is_gone() {
-                        say(&format!("the command has ended; waiting{limit} for {left}"));
+                        say(&format!("the command has ended; waiting{limit} for {}{}", named(&work), daemons::advice(&work)));
                     }
                 }
                 received = self.inbox.next() => {

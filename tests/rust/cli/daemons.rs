@@ -91,3 +91,20 @@ fn a_step_that_only_has_the_name_of_a_daemon_is_stopped() {
         (format!("--leave {DAEMON} --drain 100ms"), "$D & until test -s pid; do sleep 0.01; done; kill $$");
     assert_eq!(outcome(Some(&Cluster::start(1)), DAEMON, &options, job), (143, false));
 }
+
+#[test]
+fn the_message_about_a_session_leader_has_the_option_that_leaves_it() {
+    let cluster = Cluster::start(1);
+    let place = cluster.api(1).address.to_string();
+    for name in ["java", "tmux: server", "node /srv/app.js", "it's $HOME", "-bash", "worker-process 1"] {
+        let home = TempDir::new().unwrap();
+        fs::write(home.path().join("name"), name).unwrap();
+        let daemon = r#"printf %s "$(cat name)" >/proc/self/comm; echo $$ >pid; read line <never"#;
+        fs::write(home.path().join("daemon"), daemon).unwrap();
+        let job = "sh -c 'rm -f pid; setsid -f sh daemon >/dev/null 2>&1; until test -s pid; do sleep 0.01; done'";
+        let said = script(home.path(), &place, &format!("mkfifo never; lockstead exec L --drain 0 {job}")).stderr;
+        let option = said.split('`').nth(1).expect(&said);
+        let line = format!("lockstead exec L --drain 0 {option} {job} && kill $(cat pid)");
+        assert_eq!(script(home.path(), &place, &line).must_exit(0).stderr, "", "{option}");
+    }
+}
