@@ -66,6 +66,11 @@ impl Process {
         String::from_utf8_lossy(words.split(|byte| *byte == 0).next().unwrap_or_default()).into_owned()
     }
 
+    /// A path to its working directory.
+    pub(crate) fn directory(&self) -> PathBuf {
+        file(self.id, "cwd")
+    }
+
     /// Whether it has this id, here or in a container.
     pub(crate) fn has_id(&self, id: u32) -> bool {
         let status = fs::read(file(self.id, "status")).unwrap_or_default();

@@ -11,6 +11,7 @@ use std::collections::HashSet;
 use std::future::pending;
 use std::time::Duration;
 
+use futures::future::join_all;
 use lockstead_client::Lease;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process_group};
@@ -18,6 +19,7 @@ use tokio::time::{sleep, timeout};
 
 use super::children::{Children, Started};
 use super::daemons::{Sorted, is_detached_master};
+use super::ssh_master;
 use super::times::Times;
 use crate::output::say;
 use crate::system::mark::{self, HOLDER_NAME};
@@ -43,6 +45,7 @@ pub(super) struct Job<'a> {
     /// The names in `--leave`.
     leave: &'a [String],
     is_command_finished: bool,
+    has_stopped_agent: bool,
 }
 
 impl<'a> Job<'a> {
@@ -55,11 +58,21 @@ impl<'a> Job<'a> {
             terminated: None,
             leave,
             is_command_finished: false,
+            has_stopped_agent: false,
         }
     }
 
     pub(super) fn of_other_exec(exec: Pid, group: Option<Pid>, fence: u64, leave: &'a [String]) -> Self {
-        Self { exec, fence, group, family: None, terminated: None, leave, is_command_finished: false }
+        Self {
+            exec,
+            fence,
+            group,
+            family: None,
+            terminated: None,
+            leave,
+            is_command_finished: false,
+            has_stopped_agent: false,
+        }
     }
 
     pub(super) fn signal_group(&self, signal: Signal) {
@@ -106,6 +119,14 @@ impl<'a> Job<'a> {
             }
         };
         let _some_survive = timeout(KILL_TIME_MAX, all_killed).await;
+    }
+
+    /// Keeps later sessions away from the job's [SSH masters](ssh_master), if its agent was stopped.
+    pub(super) async fn retire_ssh_masters(&self) {
+        if self.has_stopped_agent {
+            let daemons = self.processes().left;
+            join_all(daemons.iter().filter(|it| is_detached_master(it)).map(ssh_master::stop_listening)).await;
+        }
     }
 
     /// Whether the job's work has ended.
@@ -189,7 +210,9 @@ impl<'a> Job<'a> {
 
     fn terminate_the_rest(&mut self) {
         // List the processes before sending the signal, so that those that a trap starts for its clean-up don't get it.
-        let running = self.processes().into_stoppable();
+        let found = self.processes();
+        self.has_stopped_agent |= !found.agents.is_empty();
+        let running = found.into_stoppable();
         let is_first = self.terminated.is_none() && self.has_work_in_group();
         let mut terminated = self.terminated.take().unwrap_or_default();
         if is_first {

@@ -41,6 +41,7 @@ mod relay;
 mod retry;
 mod rewind;
 mod schedule;
+mod ssh_master;
 mod supervisor;
 mod terminal;
 mod times;

@@ -155,6 +155,7 @@ impl<'a> Supervisor<'a> {
         self.inputs.end_run();
         let Ok(mut exit) = end else {
             say(&format!("the lock {} was lost, so the command was stopped", quoted(&name)));
+            run.job.retire_ssh_masters().await;
             self.dismiss_holder(&mut run.lock, ExecMessage::GiveUp).await;
             if run.job.processes().has_daemons() {
                 // Earlier waiters still wait for the removed files.
@@ -170,6 +171,7 @@ impl<'a> Supervisor<'a> {
             run.lock.tell_holder(&ExecMessage::Linger(run.job.processes().ids())).await;
             return Ok(Ran { exit, wants_retry: false });
         }
+        run.job.retire_ssh_masters().await;
         if run.lock.is_file() && !run.wants_retry() && !run.job.processes().has_daemons() {
             run.lock.close_file();
         }
