@@ -124,7 +124,7 @@ fn with_tip(mut error: Error, path: &str) -> Error {
     let tip = match (path.trim_start_matches("lockstead "), argument.as_str()) {
         ("release" | "break" | "acquire", "--force" | "-f" | "--steal")
         | ("exec", "--force" | "--steal")
-        | ("release", "--fence" | "--owner" | "--reason" | "--holder-is-dead") => HOW_TO_BREAK,
+        | ("release", "--fence" | "--reason" | "--holder-is-dead") => HOW_TO_BREAK,
         ("break", _) if is_extra_word || argument.contains("--fence <") => HOW_TO_BREAK,
         ("release" | "renew", _) if is_extra_word => "give one lock, and its token in LOCKSTEAD_TOKEN or --token",
         ("job next", _) if is_extra_word => PUT_IN_QUOTES,

@@ -9,7 +9,7 @@ use super::blockers::LOOK_UP_TIME_MAX;
 use crate::output::{escaped, quoted};
 
 /// How many of a lock's past holds are searched.
-const HOLDS_MAX: u32 = 100;
+pub(super) const HOLDS_MAX: u32 = 100;
 
 /// The reason in the body of a `not_holder`, as in `: the lock expired at …`; `None` if the node knows none.
 pub(crate) fn in_refusal(body: &[u8]) -> Option<String> {

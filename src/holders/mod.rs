@@ -16,6 +16,7 @@ pub(crate) mod hints;
 pub(crate) mod labels;
 pub(crate) mod loss;
 pub(crate) mod notes;
+pub(crate) mod owner;
 pub(crate) mod queues;
 mod refusal;
 pub(crate) mod scripts;

@@ -39,8 +39,9 @@ Exit codes, in addition to the command's own:
        already succeeded for this scheduled time, the lock or the job is
        paused, the lock was already granted with a higher --sequence, or it
        is too late for --start-within
-  76   the lock was lost and the command was stopped, or the cluster has not
-       confirmed that it recorded the job's success
+  76   the lock was lost and the command was stopped, --owner doesn't hold
+       the lock, or the cluster has not confirmed that it recorded the job's
+       success
   77   refused: the cluster grants no locks yet after a restore, the cluster
        is full, the API key is not allowed, an upgrade is not finished, or
        the clock or time zone is wrong for --schedule
@@ -91,6 +92,10 @@ pub(crate) struct ExecArgs {
     /// the command is stopped before this time is over. Zero or less means 30s.
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_ttl, allow_hyphen_values = true, default_value = "30s")]
     pub(super) ttl: Duration,
+    /// Join the hold of `acquire --owner`. This is for a lock that covers several steps of a pipeline. exec renews the
+    /// lock, but neither takes nor releases it. If this owner doesn't hold the lock, the command doesn't start.
+    #[arg(long)]
+    pub(super) owner: Option<String>,
     /// The time between SIGTERM and SIGKILL. It applies when exec stops the command because the lock is lost or
     /// --max-time is over. It can be at most a sixth of --ttl [default: a sixth of --ttl, up to 5s].
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]

@@ -3,25 +3,22 @@
 use std::time::Duration;
 
 use lockstead_client::api::{CooldownBody, CooldownWhy, HolderBody, LockMode};
-use lockstead_client::{Client, Guard, Lease, LostReason, ReleaseError};
-use rustix::process::{Pid, getppid, setsid};
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use lockstead_client::{Client, Guard, LostReason, ReleaseError};
+use rustix::process::{getppid, setsid};
+use tokio::time::timeout;
 
 use super::acquire::{Request, Unacquired};
 use super::args::{ExecArgs, ExecHoldArgs};
 use super::in_the_way;
-use super::job::Job;
-use super::messages::{ExecMessage, HolderMessage, Messages};
+use super::messages::{ExecMessage, Messages};
 use super::times::Times;
-use super::{file_holder, lingering, refusal};
+use super::{file_holder, lingering, owner_holder, refusal, watchdog};
 use crate::holders::{labels, loss};
 use crate::options::{Backend, client};
 use crate::output::{Exit, Failure, Reader, escaped, logging, quoted, say};
 use crate::runtime::on_this_thread;
 use crate::system::{Signals, mark, platform};
 
-/// The interval at which the holder checks for a renewal while exec waits for one.
-const POLL: Duration = Duration::from_millis(20);
 /// How long the release of a lost lock may take.
 const LAST_CALL_TIME_MAX: Duration = Duration::from_secs(2);
 /// How long the holder may take to end after [`ExecMessage::GiveUp`].
@@ -34,7 +31,6 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
     let _leads_already = setsid();
     platform::set_own_name(mark::HOLDER_NAME);
     let args = &args.clone().with_name_of_pool()?.preferring_others(&earlier.failed_on);
-    let times = Times::of(args)?;
     let Some(exec) = getppid() else { return Err(Failure::usage("this is a part of `lockstead exec`")) };
     let backend = args.resolve_backend()?;
     if let Backend::Files(_) = &backend {
@@ -46,10 +42,14 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
         let mut messages = Messages::of_standard_streams()
             .map_err(|error| Failure::usage(format!("this is a part of `lockstead exec`: {error}")))?;
         let Backend::Cluster(nodes) = backend else {
-            file_holder::hold(hold_args, &mut messages, times, exec).await;
+            file_holder::hold(hold_args, &mut messages, Times::of(args)?, exec).await;
             return Ok(Exit::Done);
         };
         let client = client(&nodes)?;
+        if let Some(owner) = &args.owner {
+            return owner_holder::hold(hold_args, owner, &client, &mut messages, exec).await;
+        }
+        let times = Times::of(args)?;
         if let Err(exit) = unless_exec_ends(earlier.check_no_rollback(args, None, &client), &mut messages).await {
             return Ok(exit);
         }
@@ -66,9 +66,8 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
         {
             return released(&args.name, guard.release().await).map(|_| exit);
         }
-        messages.send(&held(&guard, guard.lease())).await;
         let (name, fence) = (guard.name().to_owned(), guard.fence());
-        let order = hold(&mut messages, &guard, times, exec, &args.leave).await;
+        let order = watchdog::watch(&mut messages, &guard, times, exec, &args.leave).await;
         let is_over = matches!(guard.lost_reason(), Some(LostReason::NotHolder | LostReason::WrongCluster));
         let exit = match &order {
             ExecMessage::GiveUp => Ok(give_up(args, guard, &client).await),
@@ -77,7 +76,7 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
         };
         let exit = exit.unwrap_or_else(Failure::report);
         if !is_over && lingering::is_needed(args, &order, exit) {
-            lingering::linger((&name, fence), exit, &client, &mut messages).await;
+            lingering::linger(lingering::until_released(&name, fence, &client), exit, &mut messages).await;
         }
         Ok(exit)
     })
@@ -92,63 +91,6 @@ async fn unless_exec_ends(
         biased;
         checked = check => checked.map_err(Failure::report),
         _exec_has_ended = messages.receive::<ExecMessage>() => Err(Exit::Done),
-    }
-}
-
-fn held(guard: &Guard, lease: Lease) -> HolderMessage {
-    HolderMessage::Held { name: guard.name().to_owned(), fence: guard.fence(), lease, period: guard.period() }
-}
-
-/// Holds the lock until the command has ended. Returns the message that says how to end the hold.
-async fn hold(messages: &mut Messages, guard: &Guard, times: Times, exec: Pid, daemons: &[String]) -> ExecMessage {
-    let mut job = None;
-    let mut lease = guard.lease();
-    let (mut is_started, mut is_asked, mut is_lost, mut is_stopped) = (false, false, false, false);
-    // An exec that was stopped before it started the command must not keep the lock from others.
-    let start_by = Instant::now() + times.ttl / 2;
-    loop {
-        tokio::select! {
-            biased;
-            message = messages.receive() => match message {
-                Some(ExecMessage::GetLease) => (is_asked, is_started) = (true, true),
-                Some(ExecMessage::Started { group, fence }) => {
-                    job = Some(Job::of_other_exec(exec, Pid::from_raw(group), fence, daemons));
-                }
-                Some(message) => return message,
-                None => {
-                    // Exec has died.
-                    let Some(mut job) = job else { return ExecMessage::Unused };
-                    job.stop(times, Some(guard.lease())).await;
-                    job.until_gone().await;
-                    return ExecMessage::Release(None);
-                }
-            },
-            () = sleep_until(start_by), if !is_started => return ExecMessage::Unused,
-            () = guard.lost(), if !is_lost => {
-                is_lost = true;
-                messages.send(&HolderMessage::Lost).await;
-            }
-            () = until_renewed(guard, times), if is_asked && !is_lost => {
-                (is_asked, lease) = (false, guard.lease());
-                messages.send(&held(guard, lease)).await;
-            }
-            // Exec would have killed the command by now, unless it is stopped itself.
-            () = lease.until_left(times.reserve / 2), if job.is_some() && !is_stopped => {
-                let newest = guard.lease();
-                if newest.valid_for() > lease.valid_for() {
-                    lease = newest;
-                } else if let Some(job) = &mut job {
-                    is_stopped = true;
-                    job.kill().await;
-                }
-            }
-        }
-    }
-}
-
-async fn until_renewed(guard: &Guard, times: Times) {
-    while guard.lease().valid_for() <= times.ttl / 2 {
-        sleep(POLL).await;
     }
 }
 

@@ -1,5 +1,6 @@
 //! Lingering holders. No lock expires during an outage, so a hold that could not be released would be in the way of exec's
 //! own next run. If there may be one, the holder reports its exit code and stays, while its client goes on releasing.
+//! With `--owner`, a holder stays to renew the hold between the runs.
 //!
 //! Invariants:
 //! 1. A holder lingers only after the job is gone.
@@ -48,12 +49,20 @@ pub(super) fn is_needed(args: &ExecArgs, order: &ExecMessage, exit: Exit) -> boo
     may_be_held && !matches!(order, ExecMessage::Keep) && (args.repeat || args.retries > 0)
 }
 
-/// The holder's side: tells exec its `exit`, and returns once the hold or exec has ended.
-pub(super) async fn linger((name, fence): (&str, u64), exit: Exit, client: &Client, messages: &mut Messages) {
+/// The holder's side: tells exec its `exit`, and returns once `work` or exec has ended.
+pub(super) async fn linger(work: impl Future, exit: Exit, messages: &mut Messages) {
     // The holder's last lines come before exec's next ones. Then the next holder reports the outage.
     logging::STDERR.flush();
     let _silence = set_default(NoSubscriber::default());
     messages.send(&HolderMessage::Lingers(exit.code())).await;
+    tokio::select! {
+        _ = work => {}
+        _exec_has_ended = messages.receive::<ExecMessage>() => {}
+    }
+}
+
+/// Waits until a hold has ended, or the client has given its release up.
+pub(super) async fn until_released(name: &str, fence: u64, client: &Client) {
     let hold_has_ended = async {
         while in_the_way::holders(name, client)
             .await
@@ -62,8 +71,5 @@ pub(super) async fn linger((name, fence): (&str, u64), exit: Exit, client: &Clie
             sleep(LOOK_UP_INTERVAL).await;
         }
     };
-    tokio::select! {
-        _ = timeout(LINGER_TIME_MAX, hold_has_ended) => {}
-        _exec_has_ended = messages.receive::<ExecMessage>() => {}
-    }
+    let _given_up = timeout(LINGER_TIME_MAX, hold_has_ended).await;
 }

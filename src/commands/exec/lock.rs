@@ -38,6 +38,7 @@ pub(super) struct Lock {
     pub(super) fence: u64,
     /// The start of the period of a scheduled job.
     pub(super) period: Option<SystemTime>,
+    pub(super) times: Times,
     pub(super) holder: Started,
     messages: Messages,
     kind: Kind,
@@ -52,7 +53,6 @@ enum Kind {
 
 /// The newest lease that exec has heard of.
 struct KnownLease {
-    times: Times,
     lease: Lease,
     /// The time at which exec asked the holder for a newer lease, while the reply is outstanding.
     asked: Option<Instant>,
@@ -64,7 +64,6 @@ impl Lock {
         args: &ExecArgs,
         turn: Option<&Turn>,
         (earlier, lingering): (&Earlier, &Lingering),
-        times: Times,
         children: &Children,
         interrupted: impl Future<Output = Exit>,
     ) -> Result<ControlFlow<Exit, Self>, Failure> {
@@ -85,9 +84,9 @@ impl Lock {
             }
             message = messages.receive() => message,
         };
-        if let Some(HolderMessage::Held { name, fence, lease, period }) = message {
-            let kind = Kind::Cluster(KnownLease { times, lease, asked: None });
-            return Ok(ControlFlow::Continue(Self { name, fence, period, holder, messages, kind }));
+        if let Some(HolderMessage::Held { name, fence, lease, times, period }) = message {
+            let kind = Kind::Cluster(KnownLease { lease, asked: None });
+            return Ok(ControlFlow::Continue(Self { name, fence, period, times, holder, messages, kind }));
         }
         match Exit::of(children.until_ended(&holder).await) {
             exit @ Exit::Signal(number) => {
@@ -105,6 +104,7 @@ impl Lock {
         children: &Children,
         interrupted: impl Future<Output = Exit>,
     ) -> Result<ControlFlow<Exit, Self>, Failure> {
+        let times = Times::of(args)?;
         let new_files: Vec<_> = args.terms.names(&args.name).iter().filter_map(|it| NewFiles::of(files, it)).collect();
         let may_wait = args.wait.length() != Some(Duration::ZERO);
         let mut early = may_wait.then(|| start_early_holder(children)).flatten();
@@ -128,7 +128,15 @@ impl Lock {
             let _ready_or_gone = messages.receive::<HolderMessage>().await;
             let name = file.name.clone();
             let fence = file.fence();
-            Ok(ControlFlow::Continue(Self { name, fence, period: None, holder, messages, kind: Kind::File(file) }))
+            Ok(ControlFlow::Continue(Self {
+                name,
+                fence,
+                period: None,
+                times,
+                holder,
+                messages,
+                kind: Kind::File(file),
+            }))
         };
         let taken = tokio::select! {
             taken = taking => taken,
@@ -197,8 +205,7 @@ impl Lock {
             Kind::Closed => return false,
         };
         self.messages.send(&ExecMessage::GetLease).await;
-        while let Ok(Some(HolderMessage::Held { lease, .. })) = timeout(known.times.ttl, self.messages.receive()).await
-        {
+        while let Ok(Some(HolderMessage::Held { lease, .. })) = timeout(self.times.ttl, self.messages.receive()).await {
             (known.lease, known.asked) = (lease, None);
             if !lease.valid_for().is_zero() {
                 return true;
@@ -222,7 +229,7 @@ impl Lock {
                     Some(HolderMessage::Ready | HolderMessage::Lingers(_)) => {}
                     Some(HolderMessage::Lost) | None => return,
                 },
-                () = known.until_due() => {
+                () = known.until_due(self.times) => {
                     if known.asked.is_some() {
                         return;
                     }
@@ -237,9 +244,9 @@ impl Lock {
 impl KnownLease {
     /// Waits until half of the lease is over, when it should have been renewed. If the holder has been asked already,
     /// waits until there is just enough time left to stop the job.
-    async fn until_due(&self) {
-        let Some(asked) = self.asked else { return self.lease.until_left(self.times.ttl / 2).await };
-        self.lease.until_left(self.times.grace + self.times.reserve).await;
+    async fn until_due(&self, times: Times) {
+        let Some(asked) = self.asked else { return self.lease.until_left(times.ttl / 2).await };
+        self.lease.until_left(times.grace + times.reserve).await;
         sleep_until(asked + ANSWER_TIME_MIN).await;
     }
 }

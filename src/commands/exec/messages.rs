@@ -11,17 +11,18 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::unix::pipe::{Receiver, Sender};
 
 use super::daemons::Leftovers;
+use super::times::Times;
 
 /// From the holder to exec.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum HolderMessage {
     /// The lock is held, and this is how long to count on it. A scheduled job has a period.
-    Held { name: String, fence: u64, lease: Lease, period: Option<SystemTime> },
+    Held { name: String, fence: u64, lease: Lease, times: Times, period: Option<SystemTime> },
     /// The lock is lost.
     Lost,
     /// The holder of a file lock has started its own session and set its process name.
     Ready,
-    /// The holder's work is done, with this exit code. It [lingers](super::lingering), because no node has answered.
+    /// The holder's work is done, with this exit code. It [lingers](super::lingering).
     Lingers(u8),
 }
 

@@ -7,10 +7,37 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 
 use super::args::{ExecArgs, words_behind_dashes};
-use crate::options::{is_given, is_option, timeout};
+use crate::options::{Backend, is_given, is_option, timeout};
 use crate::output::{Exit, Failure, Screen, quoted, say};
 
+/// The options that make no sense with `--owner`, and why.
+const NOT_WITH_OWNER: [(&[&str], &str); 5] = [
+    (
+        &["--wait", "--ttl", "--delay", "--label", "--shared", "--limit", "--permits", "--also"],
+        "exec only joins the owner's hold. Give this option to `lockstead acquire`",
+    ),
+    (
+        &["--any-of", "--sequence", "--schedule", "--zone", "--catch-up", "--start-within", "--overdue-after"],
+        "this option decides whether a lock is granted, and exec only joins the owner's hold",
+    ),
+    (&["--keep"], "exec leaves the lock held anyway. To hold it for longer, use `lockstead renew --owner`"),
+    (&["--repeat"], "exec can't take the lock again once it is lost. To run a failed command again, use --retries"),
+    (&["--skip-ok"], "if the owner has lost the lock, nobody else does the work of this step"),
+];
+
 impl ExecArgs {
+    pub(super) fn check_options_of_owner(&self) -> Result<(), Failure> {
+        for (options, why) in NOT_WITH_OWNER {
+            if let Some(option) = options.iter().find(|option| is_given(option, self.command.len())) {
+                return Err(Failure::usage(format!("{option} can't be used with --owner: {why}")));
+            }
+        }
+        if let Backend::Files(_) = self.resolve_backend()? {
+            return Err(Failure::usage("--owner needs a cluster: a file lock is free when its last process ends"));
+        }
+        Ok(())
+    }
+
     /// Clap doesn't ask for `--schedule` beside an option that conflicts with it, and released versions accept such lines.
     pub(super) fn warn_if_the_schedule_is_missing(&self) {
         for (option, is_given) in [

@@ -3,7 +3,7 @@
 //! Three processes take part. If any one of them dies or hangs, the others stop the job before its lock expires:
 //! - *exec* ([`supervisor`]) starts the command, passes signals on, and stops the job if the lock is lost. It calls no
 //!   node while a command runs. `supervisor/tries.rs` decides when it starts one.
-//! - *the holder* ([`holder`], [`file_holder`]) keeps the lock. If exec dies, it stops the job.
+//! - *the holder* ([`holder`], [`owner_holder`], [`file_holder`]) keeps the lock. If exec dies, it stops the job.
 //! - *the command* runs in a process group of its own. If exec dies, the kernel kills it. Together with all that it
 //!   starts, it is *the job* ([`job`]).
 //!
@@ -36,6 +36,7 @@ mod lock;
 mod messages;
 mod mistakes;
 mod on_file;
+mod owner_holder;
 mod refusal;
 mod relay;
 mod retry;
@@ -45,6 +46,7 @@ mod ssh_master;
 mod supervisor;
 mod terminal;
 mod times;
+mod watchdog;
 
 use crate::options::{Backend, client, duration};
 use crate::output::{Exit, Failure, Screen, format_duration};
@@ -73,7 +75,11 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
         duration::warn_of_zero_ttl(Some(args.ttl));
     }
     args.check_use_of_file()?;
-    let times = Times::of(args)?;
+    if args.owner.is_some() {
+        args.check_options_of_owner()?;
+    } else {
+        Times::of(args)?;
+    }
     args.terms.check(&args.name)?;
     if args.keep.is_some_and(|keep| keep < TTL_MIN) {
         return Err(Failure::usage(format!("--keep must be at least {}", format_duration(TTL_MIN))));
@@ -94,5 +100,5 @@ pub(crate) fn run(args: &ExecArgs) -> Result<Exit, Failure> {
             }
         },
     };
-    on_this_thread(async { Supervisor::new(args, times, inputs, &Children::watch()?)?.run(scheduled).await })
+    on_this_thread(async { Supervisor::new(args, inputs, &Children::watch()?)?.run(scheduled).await })
 }

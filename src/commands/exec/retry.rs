@@ -23,7 +23,7 @@ pub(super) struct Earlier {
     pub(super) failed_on: Vec<String>,
     /// The fencing token of the last run.
     #[arg(long)]
-    failed_with: Option<u64>,
+    pub(super) failed_with: Option<u64>,
 }
 
 /// The first locks of a pool, and how long a retry waits only for them.

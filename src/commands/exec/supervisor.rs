@@ -26,7 +26,6 @@ use super::relay::Relay;
 use super::retry::Earlier;
 use super::schedule::Turn;
 use super::terminal::{Terminal, suspend};
-use super::times::Times;
 use super::{command, daemons};
 use crate::output::{Exit, Failure, format_duration, quoted, say};
 use crate::system::processes::named;
@@ -42,7 +41,6 @@ const RELEASE_TIME_MORE: Duration = Duration::from_secs(10);
 
 pub(super) struct Supervisor<'a> {
     args: &'a ExecArgs,
-    times: Times,
     children: &'a Children,
     inbox: Inbox,
     terminal: Option<Terminal>,
@@ -88,17 +86,12 @@ impl Run<'_> {
 struct LockLost;
 
 impl<'a> Supervisor<'a> {
-    pub(super) fn new(
-        args: &'a ExecArgs,
-        times: Times,
-        inputs: Inputs,
-        children: &'a Children,
-    ) -> Result<Self, Failure> {
+    pub(super) fn new(args: &'a ExecArgs, inputs: Inputs, children: &'a Children) -> Result<Self, Failure> {
         let terminal = Terminal::of_this_process();
         let passed_on = [SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGURG, SIGUSR1, SIGUSR2, SIGWINCH];
         let job_control = terminal.iter().flat_map(|_| [SIGTSTP, SIGTTIN, SIGTTOU]);
         let inbox = Inbox::open(passed_on.into_iter().chain(job_control))?;
-        Ok(Self { args, times, children, inbox, terminal, interruption: None, inputs, lingering: Rc::default() })
+        Ok(Self { args, children, inbox, terminal, interruption: None, inputs, lingering: Rc::default() })
     }
 
     /// Takes the lock. A grant that has too little time left, and can't be renewed, is given back and asked for again.
@@ -108,19 +101,13 @@ impl<'a> Supervisor<'a> {
             |why| ControlFlow::Break(Failure::new(Exit::Busy, format!("the command is not started: {why}")).report());
         loop {
             // A late start asks too: the period may be done, and otherwise the job must get a record to become overdue.
-            let mut lock = match Lock::take(
-                self.args,
-                turn,
-                (earlier, &lingering),
-                self.times,
-                self.children,
-                self.until_interrupted(),
-            )
-            .await?
-            {
-                ControlFlow::Continue(lock) => lock,
-                refused @ ControlFlow::Break(_) => return Ok(refused),
-            };
+            let mut lock =
+                match Lock::take(self.args, turn, (earlier, &lingering), self.children, self.until_interrupted())
+                    .await?
+                {
+                    ControlFlow::Continue(lock) => lock,
+                    refused @ ControlFlow::Break(_) => return Ok(refused),
+                };
             tokio::select! {
                 biased;
                 _ = self.until_interrupted() => {}
@@ -128,7 +115,7 @@ impl<'a> Supervisor<'a> {
                     return Ok(ControlFlow::Continue(lock));
                 },
             }
-            let (name, ttl) = (quoted(&lock.name), format_duration(self.times.ttl));
+            let (name, ttl) = (quoted(&lock.name), format_duration(lock.times.ttl));
             let is_given_back = self.dismiss_holder(&mut lock, ExecMessage::Unused).await == Some(Exit::Done.code());
             if let Some(interruption) = self.interruption {
                 return Ok(ControlFlow::Break(interruption.signal.into()));
@@ -358,7 +345,7 @@ impl<'a> Supervisor<'a> {
     /// Stops the job, and waits for any processes that can't be stopped.
     async fn stop(&mut self, run: &mut Run<'_>, consequence: &str) {
         run.relay.iter().for_each(|relay| relay.process.send(Signal::KILL));
-        run.job.stop(self.times, run.lock.lease()).await;
+        run.job.stop(run.lock.times, run.lock.lease()).await;
         if !run.job.is_gone() {
             say(&format!("{} can't be stopped (do they run as another user?). {consequence}", named(&run.job.work())));
             run.job.until_gone().await;
@@ -376,9 +363,9 @@ impl<'a> Supervisor<'a> {
             ExecMessage::GiveUp => GIVE_UP_TIME_MAX,
             // The release is tried until the lease ends. Then the job's record is read.
             ExecMessage::Done => {
-                self.times.ttl.saturating_add(self.args.backend.timeout).saturating_add(RELEASE_TIME_MORE * 2)
+                lock.times.ttl.saturating_add(self.args.backend.timeout).saturating_add(RELEASE_TIME_MORE * 2)
             }
-            _ => self.args.backend.timeout.max(self.times.ttl).saturating_add(RELEASE_TIME_MORE),
+            _ => self.args.backend.timeout.max(lock.times.ttl).saturating_add(RELEASE_TIME_MORE),
         };
         let (holder, lingering) = (lock.holder.clone(), Rc::clone(&self.lingering));
         let status = tokio::select! {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::args::ExecArgs;
 use crate::output::{Failure, format_duration};
 
@@ -15,7 +17,7 @@ const GRACE_MAX: Duration = Duration::from_secs(5);
 const RESERVE_FOR_LOAD: Duration = Duration::from_secs(1);
 
 /// How long before the end of its lease a command is stopped.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Times {
     pub(super) ttl: Duration,
     /// From SIGTERM to SIGKILL.
@@ -26,13 +28,17 @@ pub(super) struct Times {
 
 impl Times {
     pub(super) fn of(args: &ExecArgs) -> Result<Self, Failure> {
-        let ttl = if args.ttl.is_zero() { TTL_DEFAULT } else { args.ttl };
+        Self::with_ttl(args, if args.ttl.is_zero() { TTL_DEFAULT } else { args.ttl })
+    }
+
+    pub(super) fn with_ttl(args: &ExecArgs, ttl: Duration) -> Result<Self, Failure> {
         let grace_max = ttl / 6;
         let grace = args.grace.unwrap_or(GRACE_MAX.min(grace_max));
         if grace > grace_max {
             let (grace_max, ttl) = (format_duration(grace_max), format_duration(ttl));
+            let option = if args.owner.is_some() { "acquire's --ttl" } else { "--ttl" };
             return Err(Failure::usage(format!(
-                "--grace can be at most {grace_max} with --ttl {ttl}, a sixth of it: lower --grace or raise --ttl"
+                "--grace can be at most {grace_max} with {option} {ttl}, a sixth of it: lower --grace or raise {option}"
             )));
         }
         let reserve = (ttl / 12).min(RESERVE_FOR_LOAD).max(ttl / 50).max(Duration::from_millis(10));

@@ -24,7 +24,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_mins(5);
 enum Tried {
     /// The command has run. This is the exit of its last run.
     Ran(Exit),
-    /// The command has not run, or was interrupted between two runs. This is the reason.
+    /// The command has not run, or was interrupted or has lost its lock between two runs. This is the reason.
     Refused(Exit),
 }
 
@@ -184,6 +184,8 @@ impl Supervisor<'_> {
                 ControlFlow::Break(signal) if self.interruption.is_some() => return Ok(Tried::Refused(signal)),
                 // The cluster may be back for the next retry.
                 ControlFlow::Break(refusal) if refusal.code() == Exit::Unavailable.code() => {}
+                // The hold of `--owner` has ended.
+                ControlFlow::Break(lost) if lost.code() == Exit::Lost.code() => return Ok(Tried::Refused(lost)),
                 ControlFlow::Break(_) => break,
             }
         }
