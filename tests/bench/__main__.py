@@ -12,7 +12,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.bench import costs, exec_queue, guards, idle, page, redis, waits, watchers
-from tests.bench.common import RunError
+from tests.bench.common import RunError, executable
 from tests.bench.peers import alive, compare, report, strain
 from tests.support import product
 from tests.support.expect import Unexpected
@@ -35,12 +35,6 @@ BENCHMARKS = {
     "costs": (costs.__doc__, None, costs.run),
 }
 RELEASE_BUILD = product.TARGET / "release/lockstead"
-
-
-def executable(text: str) -> Path:
-    if not (os.path.isfile(text) and os.access(text, os.X_OK)):
-        raise argparse.ArgumentTypeError(f"{text} is not an executable file. To build one, run: cargo build --release")
-    return Path(text).absolute()
 
 
 def parse_options() -> argparse.Namespace:

@@ -45,6 +45,12 @@ def positive(text: str) -> int:
     return int(text)
 
 
+def executable(text: str) -> Path:
+    if not (os.path.isfile(text) and os.access(text, os.X_OK)):
+        raise argparse.ArgumentTypeError(f"{text} is not an executable file. To build one, run: cargo build --release")
+    return Path(text).absolute()
+
+
 def output(*command: str | Path, seconds_max: int | None = None) -> str:
     name = Path(command[0]).name
     try:

@@ -1,11 +1,13 @@
-"""Measures a queue of commands under `exec --file`, under `exec` on a cluster, and under flock(1).
+"""Measures one command, and a queue of commands, under `exec --file`, under `exec` on a cluster, and under flock(1).
 
+First `true` runs under a free lock, for the CPU time of all its processes.
 The waiters queue behind a holder, and their CPU time is measured while they wait. It includes their child processes, but
 not the nodes. Then the holder ends, and the clock runs until all waiters have run `true` and have exited.
-The three take turns in each round. The figures are medians, with the lowest and the highest in brackets.
+All take turns in each round. The figures are medians, with the lowest and the highest in brackets.
 """
 
 import argparse
+import resource
 import subprocess
 import time
 from collections.abc import Callable
@@ -14,7 +16,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from tests.bench.common import RunError, positive
+from tests.bench.common import RunError, executable, output, positive
 from tests.support.cluster import Cluster
 from tests.support.expect import PATIENCE, eventually
 
@@ -22,6 +24,7 @@ from tests.support.expect import PATIENCE, eventually
 SETTLE_SECONDS = 3
 # A node lists no more of a queue.
 WAITERS_MAX = 100
+SINGLE_RUNS = 50
 
 
 class Locker(NamedTuple):
@@ -31,6 +34,7 @@ class Locker(NamedTuple):
 
 
 class Round(NamedTuple):
+    single_cpu_ms: float
     serving_ms: float
     idle_cpu_percent: float
 
@@ -38,6 +42,9 @@ class Round(NamedTuple):
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--waiters", type=positive, default=WAITERS_MAX, help="[default and maximum: %(default)s]")
     parser.add_argument("--rounds", type=positive, default=5, help="[default: %(default)s]")
+    parser.add_argument(
+        "--control", type=executable, metavar="FILE", help="another build, whose `exec` takes turns too"
+    )
     parser.add_argument("--nodes", type=positive, default=3, help="[default: %(default)s]")
     parser.add_argument("--idle-seconds", type=positive, default=4, help="[default: %(default)s]")
 
@@ -47,17 +54,22 @@ def run(options: argparse.Namespace, work: Path) -> None:
         raise RunError(f"--waiters can be at most {WAITERS_MAX}")
     with Cluster(options.nodes, options.program, work / "cluster") as cluster:
         lockers = lockers_of(options.program, cluster, work)
+        if options.control:
+            lockers += [it._replace(name=f"{it.name}, control") for it in lockers_of(options.control, cluster, work)]
+        file = work / "flock.lock"
+        lockers.append(Locker("`flock(1)`", ["flock", "--wait=600", file], lambda: count_blocked(file)))
         rounds: dict[str, list[Round]] = {locker.name: [] for locker in lockers}
         for _ in range(options.rounds):
             for locker in lockers:
                 rounds[locker.name].append(measure(locker, options.waiters, options.idle_seconds))
 
-    print(f"| lock | ms until {options.waiters} waiters have run | % of a core while they wait |")
-    print("|---|---|---|")
+    print(f"| lock | CPU ms of one run | ms until {options.waiters} waiters have run | % of a core while they wait |")
+    print("|---|---|---|---|")
     for name, measured in rounds.items():
+        single = summary([each.single_cpu_ms for each in measured], decimals=1)
         serving = summary([each.serving_ms for each in measured], decimals=0)
         idle = summary([each.idle_cpu_percent for each in measured], decimals=1)
-        print(f"| {name} | {serving} | {idle} |")
+        print(f"| {name} | {single} | {serving} | {idle} |")
 
 
 def lockers_of(program: Path, cluster: Cluster, work: Path) -> list[Locker]:
@@ -73,11 +85,11 @@ def lockers_of(program: Path, cluster: Cluster, work: Path) -> list[Locker]:
             [*waiting, "--endpoints", cluster.leader().url, "queue", "--"],
             lambda: cluster.get("queue")["waiters"],
         ),
-        Locker("`flock(1)`", ["flock", "--wait=600", work / "flock.lock"], lambda: count_blocked(work / "flock.lock")),
     ]
 
 
 def measure(locker: Locker, count: int, idle_seconds: int) -> Round:
+    single_cpu_ms = cpu_ms_of([*locker.command, "true"])
     with ExitStack() as stack:
         holding = [*locker.command, "sh", "-c", "echo held; exec cat"]
         holder = stack.enter_context(subprocess.Popen(holding, stdin=subprocess.PIPE, stdout=subprocess.PIPE))
@@ -98,7 +110,16 @@ def measure(locker: Locker, count: int, idle_seconds: int) -> Round:
         serving_ms = 1_000 * (time.monotonic() - begun)
     if codes != {0}:
         raise RunError(f"{locker.name}: the exit codes were {sorted(codes)}")
-    return Round(serving_ms, idle_cpu_percent)
+    return Round(single_cpu_ms, serving_ms, idle_cpu_percent)
+
+
+def cpu_ms_of(command: list[str | Path]) -> float:
+    """The mean CPU time of a command, with that of the processes that it has waited for."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    for _ in range(SINGLE_RUNS):
+        output(*command)
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return 1_000 * (after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime) / SINGLE_RUNS
 
 
 def count_blocked(file: Path) -> int:
