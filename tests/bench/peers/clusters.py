@@ -17,9 +17,10 @@ from tests.support.metrics import metrics_at
 
 NODES = (1, 2, 3)
 HOST = "127.0.0.1"
-# A node's port is one of these plus its number. The relay for a port listens at that port plus RELAYED.
-CLIENT, PEER, ELECTION, RELAYED = 25000, 25010, 25020, 100
-ECHO = 25030
+# A node's port is one of these, plus its cluster's offset, plus its number. Its relay listens at that port plus RELAYED.
+CLIENT, PEER, ELECTION, RELAYED = 25000, 25010, 25020, 5
+ECHO = 25000
+PORTS_PER_CLUSTER = 30
 START_SECONDS_MAX = 60
 RENEWALS = 'lockstead_http_requests_total{route="/v1/locks/renew",code="200"}'
 ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
@@ -30,13 +31,17 @@ class Node(NamedTuple):
     number: int
     folder: Path
     round_trip_ms: int
+    port_offset: int
+
+    def port(self, base: int, number: int) -> int:
+        return base + self.port_offset + number
 
     def listens(self, base: int) -> int:
-        return base + self.number
+        return self.port(base, self.number)
 
     def reaches(self, base: int, other: int) -> int:
         """Returns the port at which this node's peers reach a node: its relay, if the links are delayed."""
-        return base + other + (RELAYED if self.round_trip_ms else 0)
+        return self.port(base, other) + (RELAYED if self.round_trip_ms else 0)
 
 
 def process(node: Node, command: list[str]) -> subprocess.Popen[bytes]:
@@ -69,9 +74,10 @@ def zookeeper(node: Node) -> subprocess.Popen[bytes]:
     """The time limits are those of the zoo.cfg that ZooKeeper comes with. They allow for round trips of seconds."""
     settings = ["tickTime=2000", "initLimit=10", "syncLimit=5", f"dataDir={node.folder}", "admin.enableServer=false"]
     settings += ["maxClientCnxns=0", "clientPortListenBacklog=1024"]  # All callers connect at once, from one address.
+    settings.append("maxSessionTimeout=3600000")  # No session may expire during the turn of another system.
     for other in NODES:
         ports = [node.listens(base) if other == node.number else node.reaches(base, other) for base in (PEER, ELECTION)]
-        settings.append(f"server.{other}={HOST}:{ports[0]}:{ports[1]};{HOST}:{CLIENT + other}")
+        settings.append(f"server.{other}={HOST}:{ports[0]}:{ports[1]};{HOST}:{node.port(CLIENT, other)}")
     (node.folder / "myid").write_text(str(node.number))
     (node.folder / "zoo.cfg").write_text("\n".join(settings))
     java = [node.program, "-cp", f"{ZOOKEEPER_JAR}:{ZOOKEEPER_JAR.with_name('slf4j-simple.jar')}"]
@@ -89,7 +95,7 @@ def lockstead(node: Node) -> subprocess.Popen[bytes]:
     started = LocksteadNode(node.number, node.program, node.folder, ports=(node.listens(CLIENT), node.listens(PEER)))
     started.log = node.folder / "log"
     started.options += [
-        "--join=" + ",".join(f"{HOST}:{CLIENT + other}" for other in NODES),
+        "--join=" + ",".join(f"{HOST}:{node.port(CLIENT, other)}" for other in NODES),
         *(f"--peer-route={other}={HOST}:{node.reaches(PEER, other)}" for other in NODES if other != node.number),
     ]
     started.start()
@@ -136,22 +142,23 @@ KINDS = {
 }
 
 
-def leader(kind: Kind) -> str | None:
+def leader(kind: Kind, port_offset: int) -> str | None:
     """Returns the leader's address if all other nodes follow."""
     with suppress(OSError, http.client.HTTPException):
-        roles = [kind.role(CLIENT + number) for number in kind.nodes]
+        roles = [kind.role(CLIENT + port_offset + number) for number in kind.nodes]
         if roles.count("leader") == 1 and roles.count("follower") == len(roles) - 1:
-            return f"{HOST}:{CLIENT + kind.nodes[roles.index('leader')]}"
+            return f"{HOST}:{CLIENT + port_offset + kind.nodes[roles.index('leader')]}"
     return None
 
 
 @contextmanager
-def links(relay: str, round_trip_ms: int) -> Iterator[float]:
+def links(relay: str, round_trip_ms: int, port_offsets: Iterable[int]) -> Iterator[float]:
     """Puts a relay in front of each node's peer ports, and yields the round trip that it measures, in ms."""
     if not round_trip_ms:
         yield 0
         return
-    ports = [ECHO, *(base + number for base in (PEER, ELECTION) for number in NODES)]
+    bases = [base + offset for offset in port_offsets for base in (PEER, ELECTION)]
+    ports = [ECHO, *(base + number for base in bases for number in NODES)]
     command = [relay, f"{round_trip_ms}ms", *(f"{HOST}:{port + RELAYED}={HOST}:{port}" for port in ports)]
     with subprocess.Popen(command, stdout=subprocess.PIPE) as child:
         try:
@@ -164,19 +171,19 @@ def links(relay: str, round_trip_ms: int) -> Iterator[float]:
             child.kill()
 
 
-def check_ports() -> None:
+def check_ports(port_offset: int) -> None:
     """Makes sure that no other program's server is taken for a node."""
-    for port in (base + number for base in (CLIENT, PEER, ELECTION) for number in NODES):
+    for port in (base + port_offset + number for base in (CLIENT, PEER, ELECTION) for number in NODES):
         try:
             socket.create_server((HOST, port)).close()
         except OSError as error:
             raise RunError(f"port {port} is not free: {error.strerror}") from None
 
 
-def metrics(number: int) -> dict[str, float]:
+def metrics(number: int, port_offset: int = 0) -> dict[str, float]:
     """Returns the series of a Lockstead node, by their names with labels."""
     try:
-        return metrics_at(f"{HOST}:{CLIENT + number}", timeout=10)
+        return metrics_at(f"{HOST}:{CLIENT + port_offset + number}", timeout=10)
     except (OSError, http.client.HTTPException) as error:
         raise RunError(f"node {number} gives no metrics: {error}") from None
 
@@ -191,18 +198,42 @@ def renewals(of_nodes: Iterable[dict[str, float]]) -> float:
 
 
 class Running(NamedTuple):
-    leader: str  # its address at the start
+    kind: Kind
+    port_offset: int
+    folder: Path
     children: dict[int, subprocess.Popen[bytes]]  # by the number of the node
     start: Callable[[int], None]  # starts a node again that has exited
 
+    def await_leader(self) -> str:
+        """Returns the leader's address, once all other nodes follow."""
+        give_up = time.monotonic() + START_SECONDS_MAX
+        while not (address := leader(self.kind, self.port_offset)):
+            if any(child.poll() is not None for child in self.children.values()):
+                raise RunError("a node has exited")
+            if time.monotonic() > give_up:
+                raise RunError(f"the cluster was not ready after {START_SECONDS_MAX} s")
+            time.sleep(0.1)
+        return address
+
+    def add_logs(self, error: RunError) -> None:
+        """Adds the ends of the nodes' logs, unless the error already has those of the cluster that caused it."""
+        if hasattr(error, "__notes__"):
+            return
+        for number in self.kind.nodes:
+            lines = (self.folder / str(number) / "log").read_text(errors="replace").splitlines()
+            for line in lines[-5:] or ["(the log is empty)"]:
+                error.add_note(f"  node {number}: {line}")
+
 
 @contextmanager
-def cluster(kind: Kind, program: str, round_trip_ms: int, work: Path) -> Iterator[Running]:
+def cluster(kind: Kind, program: str, round_trip_ms: int, work: Path, port_offset: int = 0) -> Iterator[Running]:
     """Runs a new cluster. A RunError gets the ends of the nodes' logs."""
-    check_ports()
+    check_ports(port_offset)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory(dir=work)))
-        nodes = {number: Node(program, number, folder / str(number), round_trip_ms) for number in kind.nodes}
+        nodes = {
+            number: Node(program, number, folder / str(number), round_trip_ms, port_offset) for number in kind.nodes
+        }
         children = {}
 
         def start(number: int) -> None:
@@ -212,17 +243,10 @@ def cluster(kind: Kind, program: str, round_trip_ms: int, work: Path) -> Iterato
         for node in nodes.values():
             node.folder.mkdir()
             start(node.number)
+        running = Running(kind, port_offset, folder, children, start)
         try:
-            give_up = time.monotonic() + START_SECONDS_MAX
-            while not (address := leader(kind)):
-                if any(child.poll() is not None for child in children.values()):
-                    raise RunError("a node has exited")
-                if time.monotonic() > give_up:
-                    raise RunError(f"the cluster was not ready after {START_SECONDS_MAX} s")
-                time.sleep(0.1)
-            yield Running(address, children, start)
+            running.await_leader()
+            yield running
         except RunError as error:
-            for node in nodes.values():
-                for line in (node.folder / "log").read_text(errors="replace").splitlines()[-5:]:
-                    error.add_note(f"  node {node.number}: {line}")
+            running.add_logs(error)
             raise

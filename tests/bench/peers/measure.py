@@ -1,11 +1,13 @@
-"""One system's turn: a new cluster, its warm-up, and each measurement with its checks."""
+"""One system in the comparison: the warm-up of its cluster, and each turn with its checks."""
 
 import json
 import math
-from collections.abc import Callable
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
-from typing import NamedTuple
 
 from tests.bench.common import OVERTIME_SECONDS_MAX, RunError, bench_rate, output
 from tests.bench.peers import clusters, plan, warm_up
@@ -24,47 +26,52 @@ def check_disk(work: Path) -> None:
         raise RunError(f"{work.parent} is in memory, where a sync costs nothing. Set TMPDIR to a directory on a disk")
 
 
-class Turn(NamedTuple):
+@dataclass
+class Competitor:
     system: str
     program: str
+    running: clusters.Running
     round_trip_ms: int
     pace: Pace
     work: Path  # has the program `callers`
 
     @property
     def kind(self) -> str:
-        return "lockstead" if self.system in plan.LOCKSTEAD_BUILDS else self.system
+        return plan.kind_of(self.system)
 
-    def take(self, loads: list[Load], record: Callable[[Result], None]) -> None:
-        """Measures the loads in all their forms."""
-        kind, doing = clusters.KINDS[self.kind], "starting"
-        try:
-            with clusters.cluster(kind, self.program, self.round_trip_ms, self.work) as running:
-                leader, doing = running.leader, "warming up"
-                record(Result(self.round_trip_ms, self.system, "both", plan.WARM_UP, self.warm_up(leader)._asdict()))
-                for load in loads:
-                    for form in plan.forms(self.system, load, self.round_trip_ms):
-                        doing = f"{load.workload} with {load.callers} callers, {form}"
-                        figures = self.measure(leader, form, load)
-                        if clusters.leader(kind) != leader:
-                            raise RunError("the leader has changed, or a node is down")
-                        record(Result(self.round_trip_ms, self.system, form, load, figures))
-        except RunError as error:
-            error.args = (f"{self.system} at {self.round_trip_ms} ms, {doing}: {error}",)
-            raise
-
-    def warm_up(self, leader: str) -> WarmUp:
+    def warm_up(self) -> WarmUp:
         def step() -> float:
             measured = (self.call(leader, form, Load("acquire", count), 1) for form, count in WARM_UP_CALLERS.items())
             return sum(figures["per_second"] for figures in measured)
 
-        return warm_up.until_flat(step, warm_up.JAVA_SECONDS_MIN if self.system == "zookeeper" else 0)
+        with self.doing("warming up"):
+            leader = self.running.await_leader()
+            return warm_up.until_flat(step, warm_up.JAVA_SECONDS_MIN if self.system == "zookeeper" else 0)
+
+    def take_turn(self, form: str, load: Load) -> Result:
+        with self.doing(f"{load.workload} with {load.callers} callers, {form}"):
+            # The load on another cluster can starve this one into an election, which does no harm between its turns.
+            leader = self.running.await_leader()
+            figures = self.measure(leader, form, load)
+            if self.running.await_leader() != leader:
+                raise RunError("the leader has changed")
+        return Result(self.round_trip_ms, self.system, form, load, figures)
+
+    @contextmanager
+    def doing(self, what: str) -> Iterator[None]:
+        """Makes a RunError say which of the clusters has failed, and at what."""
+        try:
+            yield
+        except RunError as error:
+            error.args = (f"{self.system} at {self.round_trip_ms} ms, {what}: {error}",)
+            self.running.add_logs(error)
+            raise
 
     def measure(self, leader: str, form: str, load: Load) -> Figures:
         longer = {plan.LATENCY: self.pace.latency_seconds, plan.RENEWALS_SATURATED: self.pace.saturated_seconds}
         seconds = longer.get(load, self.pace.rate_seconds)
         if load == plan.RENEWALS_SATURATED and self.kind == "lockstead":
-            return self.saturate(leader, seconds)
+            return self.renew_and_cost(leader, self.saturating_callers, seconds)
         figures = (self.bench if form in plan.BENCH_FORMS else self.call)(leader, form, load, seconds)
         if min(figures.values()) <= 0:
             raise RunError(f"nothing was measured: {figures}")
@@ -75,33 +82,34 @@ class Turn(NamedTuple):
                 raise RunError(f"a write took only {write_ms:.1f} ms, so the nodes don't use the relay")
         return figures
 
-    def saturate(self, leader: str, seconds: int) -> Figures:
-        """Renews with as many callers as get their answers in time. Lockstead's clients repeat a request after a
+    @cached_property
+    def saturating_callers(self) -> int:
+        """The most callers whose renewals get their answers in time. Lockstead's clients repeat a request after a
         second, so a longer queue would measure a storm of repeats, and not what the cluster can do."""
+        leader = self.running.await_leader()
         callers = 256
         for callers_max in (1024, plan.SATURATING):
             rate = self.call(leader, "shared", Load("renew", callers), 1)["per_second"]
             callers = min(callers_max, math.ceil(rate * RENEWAL_SECONDS_MAX))
-        return self.renew_and_cost(leader, callers, seconds) | {"callers": callers}
+        return callers
 
     def renew_and_cost(self, leader: str, callers: int, seconds: int) -> Figures:
         """Adds the nodes' CPU time per renewal. It counts from the first renewal on, when all locks are taken."""
 
         def sample() -> tuple[float, float]:
-            of_nodes = [clusters.metrics(number) for number in clusters.NODES]
+            of_nodes = [clusters.metrics(number, self.running.port_offset) for number in clusters.NODES]
             return clusters.cpu_seconds(of_nodes), clusters.renewals(of_nodes)
 
         first = earlier = sample()
         with ThreadPoolExecutor(1) as pool:
             calling = pool.submit(self.call, leader, "shared", Load("renew", callers), seconds)
-            # The callers before may have left some renewals under way, but at most one each.
-            while first[1] <= earlier[1] + plan.SATURATING and not wait([calling], SAMPLE_SECONDS).done:
+            while first[1] == earlier[1] and not wait([calling], SAMPLE_SECONDS).done:
                 first = sample()
             figures = calling.result()
         last = sample()
         if last[1] <= first[1]:
             raise RunError("the nodes' metrics show too few renewals")
-        return figures | {"nodes_cpu_us": 1e6 * (last[0] - first[0]) / (last[1] - first[1])}
+        return figures | {"nodes_cpu_us": 1e6 * (last[0] - first[0]) / (last[1] - first[1]), "callers": callers}
 
     def call(self, leader: str, form: str, load: Load, seconds: int) -> Figures:
         options = [f"--callers={load.callers}", f"--seconds={seconds}", f"--arrivals={self.pace.arrivals_per_second}"]

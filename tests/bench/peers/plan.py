@@ -1,12 +1,10 @@
 """The measurements that each system gets at a round trip, and their results."""
 
-from collections.abc import Iterable
-from statistics import median
 from typing import NamedTuple
 
 SATURATING = 4096  # callers: a node works on that many operations of batches at once
 BUSY = 16  # callers beside the acquires whose latency is measured
-LOCKSTEAD_BUILDS = ("lockstead", "baseline")
+CONTROL = "control:"  # The name of a further build of Lockstead is this, and then its file.
 GO_FORMS = ("shared", "separate")  # ./callers has one client for all callers, or a client for each.
 BENCH_FORMS = ("single", "combined")  # These are measured with `lockstead bench`.
 
@@ -21,7 +19,7 @@ class Pace(NamedTuple):
 
 # On a slow link the round trip sets the figures, so they vary little. There, acquires arrive less often, because they
 # would otherwise outnumber those of the busy callers.
-FAST_LINK = Pace(rounds=3, rate_seconds=2, saturated_seconds=2, latency_seconds=2, arrivals_per_second=300)
+FAST_LINK = Pace(rounds=5, rate_seconds=1, saturated_seconds=1, latency_seconds=1, arrivals_per_second=300)
 SLOW_LINK = Pace(rounds=1, rate_seconds=1, saturated_seconds=3, latency_seconds=6, arrivals_per_second=100)
 SLOW_LINK_MS = 10
 
@@ -56,6 +54,10 @@ class Result(NamedTuple):
     figures: Figures
 
 
+def kind_of(system: str) -> str:
+    return "lockstead" if system.startswith(CONTROL) else system
+
+
 def forms(system: str, load: Load, round_trip_ms: int) -> tuple[str, ...]:
     """Returns the ways in which callers connect for a load. There are none if the system does not get that load."""
     if system == "zookeeper" and load.workload == "renew":
@@ -66,16 +68,11 @@ def forms(system: str, load: Load, round_trip_ms: int) -> tuple[str, ...]:
         return ("shared",)
     # One caller has one client either way, so one form stands for both.
     in_go = ("separate",) if load.callers == 1 else GO_FORMS
-    has_bench = system in LOCKSTEAD_BUILDS and not round_trip_ms and load != LATENCY
+    # A control gets only the Go callers. They are the same for all builds, so a ratio compares just the nodes.
+    has_bench = system == "lockstead" and not round_trip_ms and load != LATENCY
     return (*in_go, *BENCH_FORMS) if has_bench else in_go
 
 
 def counts_for(result: Result, form: str) -> bool:
     """Whether a result belongs into the row of a form."""
     return result.form == form or (result.load.callers == 1 and result.form in GO_FORMS and form in GO_FORMS)
-
-
-def median_of(results: Iterable[Result], figure: str) -> float | None:
-    """Returns the median of a figure over the rounds, if any has it."""
-    values = [result.figures[figure] for result in results if figure in result.figures]
-    return median(values) if values else None

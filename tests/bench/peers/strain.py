@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from tests.bench.common import ENVIRONMENT, output
 from tests.bench.peers import chart, clusters, jvm, plan, warm_up
 from tests.bench.peers.crowd import Target, build, crowd, next_line, results
-from tests.bench.peers.measure import Turn
+from tests.bench.peers.measure import Competitor
 from tests.bench.peers.plan import Figures
 from tests.bench.peers.report import number, table
 from tests.bench.peers.warm_up import WarmUp
@@ -81,10 +81,10 @@ def report_warm_up(what: str, warmed: WarmUp) -> None:
         print(warm_up.warning(what, warmed.seconds), end="\n\n")
 
 
-def warm_zookeeper(leader: str, work: Path) -> None:
+def warm_zookeeper(running: clusters.Running, work: Path) -> None:
     """Hand-overs alone are too few per second to make the JVM compile ZooKeeper's code."""
     output("go", "-C", HERE, "build", "-o", work, "./callers")
-    report_warm_up("zookeeper", Turn("zookeeper", "java", 0, plan.FAST_LINK, work).warm_up(leader))
+    report_warm_up("zookeeper", Competitor("zookeeper", "java", running, 0, plan.FAST_LINK, work).warm_up())
 
 
 @contextmanager
@@ -94,8 +94,8 @@ def target(system: str, options: argparse.Namespace, work: Path) -> Iterator[Tar
         program = output("go", "-C", HERE, "tool", "-n", "go.etcd.io/etcd/server/v3").strip() if is_etcd else "java"
         with clusters.cluster(clusters.KINDS[system], program, 0, work) as running:
             if system == "zookeeper":
-                warm_zookeeper(running.leader, work)
-            yield Target(system, running.leader, ENVIRONMENT)
+                warm_zookeeper(running, work)
+            yield Target(system, running.await_leader(), ENVIRONMENT)
         return
     with TemporaryDirectory(dir=work) as folder:
         cluster, environment = Cluster(3, options.program, Path(folder, "nodes"), options.tls), dict(ENVIRONMENT)

@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	ttl          = time.Minute // of a lock that is renewed, or soon released
-	preparingMax = 1024        // callers that connect and take their locks at the same time
+	// The TTL of locks and sessions outlasts a benchmark. Their expiry would be work during another system's turn.
+	ttl          = time.Hour
+	preparingMax = 1024 // callers that connect and take their locks at the same time
 )
 
 var ctx = context.Background()

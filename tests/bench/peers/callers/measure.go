@@ -24,15 +24,17 @@ func perSecond(jobs []func(), length time.Duration) float64 {
 	var done, nanoseconds atomic.Int64
 	var counting sync.WaitGroup
 	counting.Add(len(jobs))
+	var callers busyCallers
+	defer callers.stop()
 	for _, job := range jobs {
-		go func() {
+		callers.Go(func() {
 			_, first := repeatUntil(job, begin)
 			count, last := repeatUntil(job, end)
 			done.Add(count)
 			nanoseconds.Add(last.Sub(first).Nanoseconds())
 			counting.Done()
-			repeat(job) // The load must stay the same for the callers that still count.
-		}()
+			callers.repeat(job) // The load must stay the same for the callers that still count.
+		})
 	}
 	counting.Wait()
 	return float64(len(jobs)) * float64(done.Load()) / time.Duration(nanoseconds.Load()).Seconds()
@@ -43,8 +45,10 @@ func perSecond(jobs []func(), length time.Duration) float64 {
 // No acquire waits for an earlier one, and each is timed from its planned arrival. So a stall counts for every acquire
 // that it delays. The seed is fixed, so that all systems get the same bursts.
 func latencies(jobs []func(), c client, arrivalsPerSecond int, length time.Duration) []time.Duration {
+	var callers busyCallers
+	defer callers.stop()
 	for _, job := range jobs {
-		go repeat(job)
+		callers.Go(func() { callers.repeat(job) })
 	}
 	c.acquire(rand.Text())() // opens the connection
 	timer, gaps := must(alarm.New()), mathrand.New(mathrand.NewPCG(1, 1))
@@ -81,8 +85,20 @@ func repeatUntil(job func(), deadline time.Time) (count int64, ended time.Time) 
 	return count, ended
 }
 
-func repeat(job func()) {
-	for {
+// busyCallers are the goroutines that keep a system under load.
+type busyCallers struct {
+	sync.WaitGroup
+	isStopped atomic.Bool
+}
+
+func (b *busyCallers) repeat(job func()) {
+	for !b.isStopped.Load() {
 		job()
 	}
+}
+
+// stop lets each caller finish its job, so that no request is left over when another system's turn begins.
+func (b *busyCallers) stop() {
+	b.isStopped.Store(true)
+	b.Wait()
 }

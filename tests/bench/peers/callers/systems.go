@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/go-zookeeper/zk"
 	"github.com/gomodule/redigo/redis"
@@ -25,7 +24,7 @@ func newEtcd(address string, form sharing) client {
 		expect(taken.Succeeded, "a lock was refused")
 		return taken.Header.Revision
 	}
-	session := must(etcd.Grant(ctx, int64(time.Hour.Seconds()))).ID
+	session := must(etcd.Grant(ctx, int64(ttl.Seconds()))).ID
 	// One stream for all renewals is cheaper than KeepAliveOnce, which opens a stream for each.
 	openStream := sync.OnceValue(func() func(*etcdserverpb.LeaseKeepAliveRequest) *etcdserverpb.LeaseKeepAliveResponse {
 		stream := must(etcdserverpb.NewLeaseClient(etcd.ActiveConnection()).LeaseKeepAlive(ctx))
