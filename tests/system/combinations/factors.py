@@ -3,6 +3,8 @@
 A row is a dict with one value for each factor. A factor's first value is its plainest, and None leaves it out.
 """
 
+# The kinds of hold that --owner can join.
+HOLDS = ("exclusive", "shared", "semaphore", "several")
 # A new option of exec goes here. "on" is a flag, unless launch.py has a value for it.
 OPTIONS = {
     "endpoints": ("cluster", "tls", "file"),
@@ -31,13 +33,14 @@ OPTIONS = {
     "also": (None, "on"),
     "any-of": (None, "on"),
     "sequence": (None, "7"),
+    "owner": (None, *HOLDS, "released"),
     "ca": (None, "on"),
     "key-file": (None, "on"),
     "cert": (None, "on"),
     "timeout": (None, "30s"),
 }
 # Release 0.3.0 lacks these. The test also runs on it, to show that it finds that release's faults.
-NEWER_OPTIONS = {"leave", "file", "sequence"}
+NEWER_OPTIONS = {"leave", "file", "sequence", "owner"}
 SCHEDULE_OPTIONS = ("zone", "catch-up", "start-within", "overdue-after")
 
 # The data of these can be read only once. That of a late pipe arrives after the command has started.
@@ -110,7 +113,9 @@ REFUSED = [
     (on("permits"), off("limit")),
     (on("also"), on("any-of")),
     *excludes(on("sequence"), "schedule", "shared", "limit", "any-of"),
-    (among("endpoints", "file"), on("sequence")),
+    *excludes(among("endpoints", "file"), "sequence", "owner"),
+    *excludes(on("owner"), "wait", "ttl", "delay", "label", "shared", "limit", "permits", "also", "any-of", "sequence"),
+    *excludes(on("owner"), "keep", "schedule", *SCHEDULE_OPTIONS, "repeat", "skip-ok", "file"),
 ]
 # These can't be set up, or would rightly never end.
 IMPOSSIBLE = [
@@ -119,6 +124,7 @@ IMPOSSIBLE = [
     (among("warning", "uneven-step"), off("schedule")),
     (among("warning", "name-after-dashes"), on("any-of")),
     (among("rival", "yields"), off("wait")),
+    (among("owner", *HOLDS), on("rival")),
     (on("obstacle"), off("rival")),
     (on("obstacle"), among("endpoints", "file")),
     (among("obstacle", "number"), off("sequence")),
@@ -127,7 +133,12 @@ IMPOSSIBLE = [
 
 # One factor can mask another: --retries does nothing if a signal ends the first run. So a pair counts only in a row
 # that has what both factors need, as far as the pair itself allows.
-ALL_NEED = [other_than("rival", "stays"), other_than("ending", *UNSTARTABLE), other_than("signal", "SIGKILL")]
+ALL_NEED = [
+    other_than("rival", "stays"),
+    other_than("owner", "released"),
+    other_than("ending", *UNSTARTABLE),
+    other_than("signal", "SIGKILL"),
+]
 UNINTERRUPTED = other_than("signal", *INTERRUPTIONS)
 SUCCESS = [among("ending", "succeeds"), UNINTERRUPTED]
 NEEDS = {
@@ -159,6 +170,7 @@ GROUPS = [
     ("retries", "endpoints", "leftover", "wait"),
     ("retries", "schedule", "leftover", "drain"),
     ("retries", "schedule", "repeat", "catch-up"),
+    ("retries", "owner", "ending"),
     ("repeat", "schedule", "stdin"),
     ("rival", "skip-ok", "wait", "endpoints"),
     ("obstacle", "skip-ok", "wait", "schedule"),

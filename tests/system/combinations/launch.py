@@ -1,5 +1,6 @@
 """The process of exec for a row: its command line, environment and stdin."""
 
+import json
 import os
 import signal
 import socket
@@ -8,8 +9,9 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from tests.system.combinations.factors import OPTIONS, STREAMS
+from tests.system.combinations.factors import OPTIONS, PLAIN, STREAMS
 from tests.system.combinations.plan import has_short_periods
+from tests.system.combinations.puppet import PATIENCE_S
 
 INPUT = b"the whole input\n"
 DAEMON = "shared-daemon"
@@ -93,6 +95,15 @@ class Launch:
                 os.kill(pid, signal.SIGKILL)
 
 
+def acquire_for_owner(row, site, locks):
+    """Takes the hold that exec is to join, and returns its grant. An owner is tied to the row's credentials."""
+    terms = {"shared": {"shared": "on"}, "semaphore": {"limit": "3", "permits": "2"}, "several": {"also": "on"}}
+    identity = {name: row[name] for name in ("owner", "endpoints", "ca", "key-file", "cert")}
+    request = PLAIN | identity | terms.get(row["owner"], {}) | {"ttl": "10m"}
+    words = [site.binary, "acquire", locks.names[0], "--print=json", *options(request, site, locks, None)]
+    return json.loads(subprocess.check_output(words, env=environment(request, site), timeout=PATIENCE_S))
+
+
 def options(row, site, locks, max_time_s):
     plain, uneven = ("* * * * * *", "0-59,*/45 * * * * *") if has_short_periods(row) else ("@yearly", "0 0 1 */13 *")
     values = row | {
@@ -100,6 +111,7 @@ def options(row, site, locks, max_time_s):
         "max-time": f"{max_time_s}s" if row["ending"] == "hangs" else "1h",
         "schedule": uneven if row["warning"] == "uneven-step" else plain,
         "leave": DAEMON,
+        "owner": "pipeline",
         "also": locks.names[-1],
         "any-of": ",".join(locks.names),
         "ca": site.certificates.ca,

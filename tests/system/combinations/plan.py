@@ -21,6 +21,10 @@ def ignored_options(row):
     return [option for option in SCHEDULE_OPTIONS if row[option] and is_accepted]
 
 
+def holds_several(row):
+    return bool(row["also"]) or row["owner"] == "several"
+
+
 def has_timer(row):
     return bool(row["schedule"] and row["repeat"])
 
@@ -39,7 +43,7 @@ def repeats(row):
 
 def runs_due(row):
     """The number of runs, without the one in which the test ends --repeat."""
-    if is_refused(row) or row["rival"] == "stays" or row["ending"] in UNSTARTABLE:
+    if is_refused(row) or row["rival"] == "stays" or row["owner"] == "released" or row["ending"] in UNSTARTABLE:
         return 0
     if repeats(row):
         return 2

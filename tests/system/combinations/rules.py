@@ -24,9 +24,11 @@ def broken_rules(trial):
     return [(rule.__name__.replace("_", " "), wrong) for rule in rules for wrong in rule(trial, trial.row)]
 
 
-def a_wrong_pair_is_refused_at_once(trial, _row):
+def a_wrong_pair_is_refused_at_once(trial, row):
     if trial.runs or trial.exec.process.returncode != 2 or not trial.exec.stderr():
         yield f"exit code {trial.exec.process.returncode} after {len(trial.runs)} runs"
+    if not plan.is_refused(row | {"owner": None}) and "--owner" not in trial.exec.stderr():
+        yield "the refusal doesn't name --owner"
 
 
 def no_option_is_ignored_silently(trial, row):
@@ -35,15 +37,28 @@ def no_option_is_ignored_silently(trial, row):
             yield f"no warning names --{option}"
 
 
-def the_command_never_runs_without_the_lock(trial, _row):
+def the_command_never_runs_without_the_lock(trial, row):
     for number, run in enumerate(trial.runs, 1):
         if run.was_unlocked:
             yield f"run {number} was alive while its lock was not held"
         if run.overlapped:
             yield f"run {number} started while an earlier one was alive"
     fences = [run.command.fence for run in trial.runs]
-    if len(set(fences)) < len(fences):
+    if not row["owner"] and len(set(fences)) < len(fences):
         yield f"two runs had the same fencing token: {fences}"
+
+
+def a_step_neither_takes_nor_releases_a_lock(trial, row):
+    if not row["owner"]:
+        return
+    fences = {run.command.fence for run in trial.runs}
+    # The rival's holds have no owner.
+    fences |= {hold["fence"] for hold in trial.locks.history() if hold["owner"]}
+    if fences != {trial.grant["fence"]}:
+        yield f"the fencing tokens were {fences}, but the owner's is {trial.grant['fence']}"
+    was_ended_by_test = row["owner"] == "released" or any(run.ending == "loses-lock" for run in trial.runs)
+    if not was_ended_by_test and not trial.hold_has_survived:
+        yield "the owner's hold has ended"
 
 
 def a_success_had_a_whole_run(trial, row):
@@ -128,6 +143,7 @@ def no_factor_is_masked(trial, row):
 RULES = [
     no_option_is_ignored_silently,
     the_command_never_runs_without_the_lock,
+    a_step_neither_takes_nor_releases_a_lock,
     a_success_had_a_whole_run,
     a_whole_run_is_recorded,
     a_command_that_exited_with_0_is_not_retried,
@@ -168,6 +184,8 @@ def exit_codes(trial, row):
         if row["rival"] != "stays" and row["ending"] in UNSTARTABLE:
             return fitting | codes[trial.idle_signal] | {EXIT_CODES[row["ending"]]}
         return fitting
+    if row["owner"] == "released":
+        return {76}
     if row["rival"] == "stays":
         # --skip-ok must not hide a pause, or a rival that runs no period or no higher sequence number.
         does_the_work = row["obstacle"] == ("number" if row["sequence"] else None) and not row["schedule"]

@@ -23,9 +23,9 @@ from tests.support.cluster import Cluster
 from tests.support.product import ROOT
 from tests.system.combinations.covering import refused_rows, running_rows
 from tests.system.combinations.factors import FACTORS, NEWER_OPTIONS, OPTIONS, STOPPED, format_row, parse_row
-from tests.system.combinations.launch import Launch
+from tests.system.combinations.launch import Launch, acquire_for_owner
 from tests.system.combinations.locks import ClusterLocks, FileLocks, PathLocks
-from tests.system.combinations.plan import runs_due
+from tests.system.combinations.plan import holds_several, is_refused, runs_due
 from tests.system.combinations.rules import broken_rules
 from tests.system.combinations.trial import Trial
 
@@ -50,7 +50,7 @@ class Site:
         self.key_file.write_text(self.certificates.new_key(self.clusters["tls"].endpoints, "rows", "acquire:row-*"))
 
     def locks(self, row, folder):
-        names = [folder.name, f"{folder.name}-b"] if row["also"] or row["any-of"] else [folder.name]
+        names = [folder.name, f"{folder.name}-b"] if holds_several(row) or row["any-of"] else [folder.name]
         if row["endpoints"] == "file":
             return (PathLocks if row["file"] else FileLocks)(folder / "locks", names)
         return ClusterLocks(self.clusters[row["endpoints"]], names, row["obstacle"])
@@ -112,8 +112,10 @@ def check(site, number, row):
         folder = site.folder / f"row-{number}-{max_time_s}"
         folder.mkdir()
         with ExitStack() as stack:
-            trial = Trial(row, site.locks(row, folder), folder, stack)
-            trial.lead(Launch(row, site, trial.locks, folder, max_time_s, stack))
+            locks = site.locks(row, folder)
+            grant = acquire_for_owner(row, site, locks) if row["owner"] and not is_refused(row) else None
+            trial = Trial(row, locks, grant, folder, stack)
+            trial.lead(Launch(row, site, locks, folder, max_time_s, stack))
             broken = broken_rules(trial)
         if not broken or not may_have_timed_out_early(trial):
             break

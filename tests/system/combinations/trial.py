@@ -34,9 +34,12 @@ def until(what, probe):
 
 
 class Trial:
-    def __init__(self, row, locks, folder, stack):
+    def __init__(self, row, locks, grant, folder, stack):
         self.row, self.locks, self.stack = row, locks, stack
         self.exec, self.runs = None, []
+        # The owner's grant, and whether it was still held when exec and all its processes had ended.
+        self.grant = grant
+        self.hold_has_survived = False
         # The signal that exec was sent while no command ran.
         self.idle_signal = None
         # The wait that did not end, if any.
@@ -46,6 +49,8 @@ class Trial:
         self.listener.bind(str(folder / "socket"))
         self.listener.listen()
         stack.callback(locks.release)
+        if grant and row["owner"] == "released":
+            locks.cluster.release(grant)
         if row["rival"]:
             locks.take()
 
@@ -126,7 +131,7 @@ class Trial:
 
     def check_lock(self, run):
         """The lock is checked first, so a process that responds afterwards has surely run without it."""
-        names = self.locks.names if self.row["also"] else [run.command.lock_name]
+        names = self.locks.names if plan.holds_several(self.row) else [run.command.lock_name]
         if not all(self.locks.is_held(name, run.command.fence) for name in names):
             run.was_unlocked |= any(process.is_alive() for process in self.workers(run))
 
@@ -196,8 +201,21 @@ class Trial:
             self.allow_stop(run, process)
         until("exec stops the job", is_stopped)
 
+    def release_for_owner(self):
+        """Waits for the second process of exec first, because that must not release the hold either."""
+
+        def has_only_leftovers():
+            processes = self.exec.processes()
+            return len(processes) == sum(run.leftover.is_alive() for run in self.runs if run.leftover)
+
+        until("the processes of exec end", has_only_leftovers)
+        self.hold_has_survived = all(self.locks.is_held(name, self.grant["fence"]) for name in self.locks.names)
+        self.locks.cluster.release(self.grant)
+
     def finish(self):
         """Notes what exec has left behind."""
+        if self.grant:
+            self.release_for_owner()
         # The second process of exec may still be cleaning up after a signal, or watching a file lock's leftovers.
         was_killed = self.exec.process.returncode < 0
         lingers = self.row["endpoints"] == "file" and self.row["leftover"]
