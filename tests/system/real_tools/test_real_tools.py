@@ -5,33 +5,18 @@ names the difference.
 """
 
 import re
-from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.namespaces import private_network
 from tests.support.product import under_test
 from tests.system.real_tools.host import HOST_TOOLS, Host, Locker
 from tests.system.real_tools.jobs import ANSIBLE, JOBS, PLAYBOOK, TOOLS, Job
 
 # Nobody listens here in the private network.
 NO_CLUSTER = "http://127.0.0.1:7401"
-
-
-@pytest.fixture
-def network(program: Path) -> Iterator[None]:
-    """The program is built first, because no registry can be reached from here."""
-    with private_network():
-        yield
-
-
-@pytest.fixture
-def cluster(program: Path, network: None, tmp_path: Path) -> Iterator[Cluster]:
-    with Cluster(1, program, tmp_path / "cluster") as started:
-        yield started
 
 
 @pytest.mark.needs(*HOST_TOOLS, TOOLS)
