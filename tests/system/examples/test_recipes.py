@@ -28,6 +28,7 @@ RUNS = [
     "deploy.sh locked",
     "rollback.sh locked",
     "maintain.sh locked",
+    "start.sh locked",
     "build.sh locked",
     "terraform locked",
     "scheduler locked",
@@ -119,7 +120,8 @@ def blocks(tag: str) -> list[str]:
 def commands() -> list[str]:
     of_cron = [line.split(" ", 5)[5] for line in "".join(blocks("text")).splitlines() if line.startswith("0 3 ")]
     of_units = re.findall(r"^ExecStart=(.*)", "".join(blocks("ini")), re.MULTILINE)
-    return of_cron + of_units + [block for block in blocks("sh") if "LOCKSTEAD_ENDPOINTS" not in block]
+    of_shell = [block for block in blocks("sh") if "lockstead " in block]
+    return of_cron + of_units + of_shell
 
 
 def command_with(job: str) -> str:
@@ -231,6 +233,18 @@ def test_a_deployment_waits_for_maintenance(pipeline: Shell, cluster: Cluster) -
     pipeline.run("touch go")
     assert waiting.wait(PATIENCE) == 0
     assert pipeline.recorded() == ["maintenance", "deploy 1042"]
+
+
+def test_a_service_outlives_the_deployment_that_starts_it(shell: Shell, cluster: Cluster) -> None:
+    [script] = [block for block in blocks("sh") if block.startswith("#!")]
+    (shell.folder / "start.sh").write_text(script)
+    shell.write_program("shop", f"GATE=request; {AWAIT_GATE}; echo response >>runs")
+    try:
+        shell.run(command_with("start.sh"))
+        assert cluster.get("deploy/shop")["fences"] == []
+    finally:
+        shell.run("touch request")
+    shell.until_recorded("response")
 
 
 def test_the_worktrees_of_a_repository_build_in_turn(shell: Shell) -> None:
