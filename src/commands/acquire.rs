@@ -49,8 +49,8 @@ pub(crate) struct AcquireArgs {
     /// grant and its token. The id must be 16 to 128 bytes long.
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
-    /// What to print. With `fence` you get the fencing token but not the lock token, so you can't release the lock: it
-    /// stays taken until its TTL runs out. With --any-of, only `json` includes the name of the lock that you got.
+    /// What to print. With `fence` you get the fencing token but not the lock token, so you can release the lock only
+    /// by its --owner. With --any-of, only `json` includes the name of the lock that you got.
     #[arg(long, value_enum, default_value_t = Print::Token)]
     print: Print,
     /// The first release's spelling of `--print json`.
