@@ -30,12 +30,14 @@ use crate::commands::{
     acquire, backup, bench, break_lock, cert, check, completion, dev, exec, get, history, hold_off, job, key, list,
     man, member, pause, recover, release, renew, sequence, setup, status, top, upgrade, waiting, watch, whoami,
 };
-use crate::output::logging::STDERR;
+use crate::output::logging::stderr_if_used;
 use crate::output::{Exit, Failure, say};
 
 fn main() {
     let exit = run().unwrap_or_else(Failure::report);
-    STDERR.drain();
+    if let Some(stderr) = stderr_if_used() {
+        stderr.drain();
+    }
     exit.now()
 }
 

@@ -48,6 +48,9 @@ const HOW_TO_BREAK: &str = "`lockstead get NAME` shows the holder's fence, and `
 
 /// Prints the help or the mistake that clap has found in `words`, and exits.
 pub(super) fn exit_with(error: Error, words: &[OsString]) -> ! {
+    if error.kind() == ErrorKind::DisplayVersion {
+        error.exit();
+    }
     let mut program = help::command();
     program.build();
     let (mut path, mut command) = ("lockstead".to_owned(), program);

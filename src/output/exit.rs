@@ -9,7 +9,7 @@ use lockstead_raft::{OpenError, StopReason};
 use rustix::process::{Signal, WaitStatus};
 
 use super::fields::refusal_message;
-use super::logging::STDERR;
+use super::logging::{STDERR, stderr_if_used};
 use super::screen::Screen;
 use super::text::escaped;
 
@@ -91,7 +91,9 @@ impl Exit {
 
     /// Exits at once. No destructors run, so nothing more is written except the lines that are queued for stderr.
     pub(crate) fn now(self) -> ! {
-        STDERR.flush();
+        if let Some(stderr) = stderr_if_used() {
+            stderr.flush();
+        }
         std::process::exit(self.code().into())
     }
 }

@@ -14,6 +14,11 @@ use super::screen::Screen;
 /// The queue for everything that this process writes to stderr. A direct write could block for ever.
 pub(crate) static STDERR: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stderr()));
 
+/// [`STDERR`], if anything has used it. A command that has said nothing need not start its thread only to exit.
+pub(crate) fn stderr_if_used() -> Option<&'static LineQueue> {
+    LazyLock::get(&STDERR)
+}
+
 /// For whom log lines are written.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum LogFormat {
