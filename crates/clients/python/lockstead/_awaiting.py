@@ -6,6 +6,7 @@ import asyncio
 import functools
 import sys
 from collections.abc import Coroutine, Generator
+from types import FrameType
 from typing import Any, final
 
 from . import _loop, _steps
@@ -108,8 +109,11 @@ class AsyncLock(Guard):
         return self
 
     async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        if self._open_blocks > 1:
-            return self._end_inner_block(error)
+        await self._end_block(error, sys._getframe().f_back)
+
+    async def _end_block(self, error: BaseException | None, frame: FrameType | None) -> None:
+        if len(self._open_blocks) > 1:
+            return self._leave_to_other_blocks(error, frame)
         with self._end_of_block(error) as ending:
             await self._finish(ending)
 
@@ -137,5 +141,5 @@ class Taking(Coroutine[Any, Any, AsyncLock]):
         self._lock._begin_block(sys._getframe().f_back)
         return self._lock
 
-    async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        await self._lock.__aexit__(kind, error, trace)
+    async def __aexit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        await self._lock._end_block(error, sys._getframe().f_back)

@@ -169,15 +169,15 @@ class Lock(Guard):
         self._begin_block(frame)
         # A `with` statement has looked up `__exit__` just now, and keeps it until its end.
         bound = self._bound_exit()
-        if bound and self._open_blocks == 1:
+        if bound and len(self._open_blocks) == 1:
             self._hold.alarms.append(weakref.ref(bound, functools.partial(release_orphan, self._calls, self._hold)))
         elif not (frame and is_entering_with(frame)):
             self._kept_exit = bound  # An `ExitStack` doesn't keep it, and may outlast the statement.
         return self
 
     def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
-        if self._open_blocks > 1:
-            return self._end_inner_block(error)
+        if len(self._open_blocks) > 1:
+            return self._leave_to_other_blocks(error, sys._getframe().f_back)
         with self._end_of_block(error) as ending:
             self._finish(ending)
 

@@ -9,7 +9,7 @@ import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
-from types import FrameType
+from types import CodeType, FrameType
 from typing import Literal
 
 from . import _inputs, _log, _registry
@@ -36,7 +36,10 @@ class Guard:
         self._listing = Listing(hold, is_for_block=is_for_block)
         # The only caller that may be in `with` blocks on this guard. It is a dict because `setdefault` is atomic.
         self._entrant: dict[None, Taker] = {}
-        self._open_blocks = 0
+        # The function of each open block, outermost first. That of a generator may outlast the blocks around it.
+        self._open_blocks: list[CodeType | None] = []
+        # Whether the outermost block has succeeded, if it has ended before another.
+        self._has_succeeded: bool | None = None
         self._after_success = Ending(keep, "done" if hold.is_scheduled else None)
         # A callback instead of `__del__`, so that none runs after a release: it would swallow a KeyboardInterrupt.
         alarm = release_orphan if is_for_block else _warn_of_orphan
@@ -72,13 +75,17 @@ class Guard:
                 f"the lock {self.name!r} is in a `with` block of another thread, task or greenlet: "
                 "each of them must take it with its own `lock()`"
             )
-        self._open_blocks += 1
-        if self._open_blocks == 1:
+        self._open_blocks.append(frame.f_code if frame else None)
+        if len(self._open_blocks) == 1:
             self._listing.enter(frame)
 
-    def _end_inner_block(self, error: BaseException | None) -> None:
-        """The lock stays held, and the outermost block decides the result of a job."""
-        self._open_blocks -= 1
+    def _leave_to_other_blocks(self, error: BaseException | None, frame: FrameType | None) -> None:
+        """Ends a block that is not the last. The lock stays held, and the outermost block decides the result of a job."""
+        outermost, *inner = self._open_blocks
+        is_outermost = frame and frame.f_code is outermost and outermost not in inner
+        if is_outermost and self._has_succeeded is None:
+            self._has_succeeded = is_success(error)
+        self._open_blocks.pop()
         if error is None and not self._hold.is_given_up and not self.held:
             raise self._hold.error()
 
@@ -118,11 +125,11 @@ class Guard:
 
     @contextmanager
     def _end_of_block(self, error: BaseException | None) -> Iterator[Ending]:
-        """Says how to end the hold after its outermost `with` block. `sys.exit()` in there is a success."""
+        """Says how to end the hold after its last `with` block. `sys.exit()` in there is a success."""
         if error is None and self._hold.is_left_to_parent:
             # To raise would break a program that forks in the block on purpose, while the parent holds the lock for both.
             _log.warning("this forked process has run a `with` block without the lock %r: its parent has it", self.name)
-        succeeded = is_success(error)
+        succeeded = is_success(error) if self._has_succeeded is None else self._has_succeeded
         ending = self._after_success if succeeded else self._hold.after_failure
         keeps = self._hold.left_to_keep(ending) > 0
         try:

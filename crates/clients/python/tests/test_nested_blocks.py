@@ -18,6 +18,11 @@ def enter(lock):
         pass
 
 
+def rows(lock):
+    with lock:
+        yield
+
+
 def test_only_the_outermost_block_releases(client, name):
     with client.lock(name) as lock:
         for _ in range(2):
@@ -110,16 +115,36 @@ def test_a_block_may_begin_and_end_in_other_threads_than_the_one_that_took_the_l
 
 
 def test_a_generator_may_outlast_the_block_in_which_it_entered(client, name):
-    def rows(lock):
-        with lock:
-            yield
-
     with client.lock(name) as lock:
         reader = rows(lock)
         next(reader)
     assert lock.held
     assert list(reader) == []
     assert client.get(name) is None
+
+
+def test_a_generator_that_outlasts_a_failed_job_records_no_success(client, name):
+    with contextlib.suppress(KeyError), client.lock(name, **JOB) as lock:
+        reader = rows(lock)
+        next(reader)
+        raise KeyError
+    assert list(reader) == []
+    assert not client.job(name).get("last_success")
+
+
+def test_a_generator_that_a_job_leaves_unfinished_does_not_cost_its_success(client, name):
+    async def pages(lock):
+        async with lock:
+            yield
+
+    async def main():
+        async with lockstead.AsyncClient().lock(name, **JOB) as lock:
+            reader = pages(lock)
+            await reader.__anext__()
+        await reader.aclose()
+
+    asyncio.run(main())
+    assert client.job(name).get("last_success")
 
 
 def test_an_exit_stack_may_outlast_the_block_in_which_it_entered(client, name):
