@@ -54,6 +54,11 @@ def test_a_stalled_log_holds_up_no_renewal_loss_or_exit(jar, env, tmp_path):
     run(*JVM, "--class-path", f"{jar}:{tmp_path}", "StalledLog", env=env)
 
 
+def test_a_loss_is_logged_although_its_callback_exits(jar, env, tmp_path):
+    compile_into(tmp_path, "--class-path", jar, HERE / "ExitOnLoss.java")
+    run(*JVM, "--class-path", f"{jar}:{tmp_path}", "ExitOnLoss", env=env)
+
+
 def test_a_close_in_a_shutdown_reports_a_loss_but_keeps_the_locks_of_running_work(jar, env, tmp_path):
     compile_into(tmp_path, "--class-path", jar, HERE / "Shutdown.java")
     run(*JVM, "--class-path", f"{jar}:{tmp_path}", "Shutdown", env=env)

@@ -117,9 +117,11 @@ class Hold:
     def lose(self, reason: LostReason, node_message: str = "") -> None:
         if self.lost_reason is None:
             self._node_message, self.lost_reason = node_message, reason
-            self._ended()
-            with _log.deferred():  # This may be the thread that is about to stop the work.
-                _log.warning("%s", self._loss())
+            try:  # The message is queued first, because a watcher may end the program.
+                with _log.deferred():  # This may be the thread that is about to stop the work.
+                    _log.warning("%s", self._loss())
+            finally:
+                self._ended()
 
     def give_up(self) -> None:
         """Ends the renewals."""

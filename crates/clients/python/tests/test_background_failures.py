@@ -110,6 +110,15 @@ def test_a_stalled_log_does_not_hide_a_loss(client, name):
     assert lock.wait_until_lost(PATIENCE)
 
 
+def test_a_loss_is_on_its_way_to_the_log_before_a_waiter_can_end_the_program(client, name, monkeypatch):
+    lock = client.lock(name, ttl=80)
+    steps = []
+    monkeypatch.setattr(_log, "warning", lambda _, loss, *__: name in loss and steps.append("queued"))
+    lock._hold.watchers.add(lambda: steps.append("woken"))
+    lock._hold.lose("expired")
+    assert steps == ["queued", "woken"]
+
+
 def test_a_loss_just_before_the_exit_is_logged(name):
     code = """
         import atexit, logging, threading

@@ -154,8 +154,8 @@ final class Lease {
       lock.unlock();
     }
     CallerHolds.remove(this);
+    Log.later(WARNING, found.message(), null); // It comes first, because a callback may exit.
     startCallbacks();
-    Log.later(WARNING, found.message(), null);
   }
 
   /** Tells the user of a loss, so that the work stops, but keeps the lock. */
