@@ -28,7 +28,7 @@ const { Waiters } = require("./waiters.js");
  * @typedef {import("./claim.js").Claim} Claim
  * @typedef {import("./lease.js").Lease} Lease
  * @typedef {import("./options.js").Terms} Terms
- * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal, holds?: string, skipsWait?: boolean }} Time
+ * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal, holds?: string, skipsWait?: boolean, onAdmitted?: () => void }} Time
  */
 
 const LABEL_BYTES_MAX = 256;
@@ -77,6 +77,7 @@ class Acquirer {
       if (!ticket.hasPlace) {
         time.timeout += await ticket.queue(timeLeft(time), time.signal);
       }
+      time.onAdmitted?.();
       return await this.#acquireAdmitted(claim, terms, time, ticket, guard);
     } finally {
       ticket.close();

@@ -19,6 +19,12 @@ class Waiters {
    * @type {Set<string>}
    */
   #extras = new Set();
+  /**
+   * The latest refusal of a caller that has tried beside each line.
+   *
+   * @type {WeakMap<Line, Error>}
+   */
+  #refusals = new WeakMap();
 
   /**
    * Runs an acquire at its turn, or else at the end of its wait: only a node can
@@ -29,7 +35,7 @@ class Waiters {
    * @param {import("./options.js").Terms} terms
    * @param {string} holds the header `lockstead-holds`
    * @param {number} waitEnd by performance.now()
-   * @param {(how?: { skipsWait: true }) => Promise<Result>} acquire
+   * @param {(how?: { skipsWait: true, onAdmitted: () => void }) => Promise<Result>} acquire
    */
   async run(claim, { due, unlessDone, signal }, holds, waitEnd, acquire) {
     const { names, isPool, permits, limit, owner } = claim;
@@ -37,14 +43,23 @@ class Waiters {
     // With the owner, a nested acquire never queues behind callers that wait for
     // its lock.
     const key = JSON.stringify([locks, owner, due?.schedule, unlessDone]);
+    const ahead = this.#lines.get(key);
     // If the callers ahead can't fill the lock, only a node can say that it is full.
-    if (claim.holdersMax > WAITERS_MAX && this.#lines.get(key)?.isFull) {
+    if (claim.holdersMax > WAITERS_MAX && ahead?.isFull) {
+      // A refusal from now on counts for this caller too. Otherwise the tries of
+      // a crowd would hold up the client's other acquires.
+      const earlier = this.#refusals.get(ahead);
+      const onAdmitted = () => {
+        const latest = this.#refusals.get(ahead);
+        if (latest !== earlier) throw latest;
+      };
       try {
-        return await acquire({ skipsWait: true });
+        return await acquire({ skipsWait: true, onAdmitted });
       } catch (error) {
         const isRefusal =
           error instanceof HeldError || error instanceof RefusedError;
         if (!isRefusal) throw error;
+        this.#refusals.set(ahead, error);
       }
     }
     const line = this.#lines.get(key) ?? new Line(() => WAITERS_MAX);

@@ -25,6 +25,10 @@ with_a_crowd = pytest.mark.full
 needs_an_event_loop = not_for("go", "java", "python", "ruby", because="its callers share no event loop")
 
 
+def request_ids(link):
+    return [acquire["request_id"] for request in link.requests for acquire in request.acquires]
+
+
 def queue_length(t, name):
     """A `get` shows only the first hundred."""
     return t.cluster.ask(ACQUIRE, {"name": name})["error"]["queue_len"]
@@ -162,6 +166,25 @@ def a_waiter_that_never_had_its_turn_is_refused_only_by_a_node(t):
         expect({"at_the_node": queue_length(t, held["name"])}, at_the_node=between(1, WAITERS_MAX))
         t.cluster.release(held)
         expect(client("join"), done=CROWD)
+
+
+@case
+@needs_many_callers
+@with_a_crowd
+@not_for("go", "java", "rust", because="its tries are cheap, so each caller makes its own")
+def one_refusal_speaks_for_the_callers_that_are_about_to_try_the_same_lock(t: Setting) -> None:
+    count = 4 * WAITERS_MAX
+    link, resumed = paused_link(t)
+    client = t.client(link.url, timeout=120)
+    t.cluster.hold(f"{t.lock()}/0")
+    with BURSTING:
+        client("burst", prefix=f"{t.lock()}/", count=count, locks=1, wait=300, background=True, shared=True)
+        eventually("an acquire is repeated", lambda: len(ids := request_ids(link)) > len(set(ids)), within=60)
+        resumed.set()
+        # This caller is admitted after the whole crowd.
+        expect(client("lock", name=t.lock()), fence=FENCE)
+        expect({"callers": len(set(request_ids(link)))}, callers=between(1, count - WAITERS_MAX))
+        t.kill(client)
 
 
 def expect_room_beside_a_full_line(t: Setting, prefix: str, **terms: object) -> None:

@@ -46,7 +46,7 @@ from ._registry import Claim, Debt, Release
 from ._renewer_thread import RenewerThread
 from ._steps import Steps, Wait, now
 from ._taker import Taker
-from .errors import Error, Held, Refused, Unavailable
+from .errors import Error, Refused, Unavailable
 
 TIMEOUT = 10.0
 # How often an acquire looks whether its owner's release is over.
@@ -122,14 +122,18 @@ class Calls:
         budget = Budget.of(self._timeout, claim.terms.wait)
         admissions = self._admissions(blocks=claim.taker.blocks)
 
-        def with_place(budget: Budget = budget) -> Steps[Hold]:
+        def with_place() -> Steps[Hold]:
             return admissions.acquires.run(budget.end, functools.partial(self._acquire, claim, request, budget))
+
+        def try_once(ticket: Ticket) -> Steps[Hold | None]:
+            call = functools.partial(self._acquire, claim, request, budget.without_wait(), ticket)
+            return admissions.waiters.try_once(claim.terms, budget.started, call)
 
         if not claim.terms.wait:
             return (yield from with_place())
         if admissions.waiters.may_have_room(claim.terms):
-            with suppress(Held, Refused):
-                return (yield from with_place(budget.without_wait()))
+            if hold := (yield from admissions.acquires.run(budget.end, try_once)):
+                return hold
             yield from self.undo(claim)
         return (yield from admissions.waiters.run(claim.terms, claim.caller_holds, budget.wait_end, with_place))
 

@@ -14,26 +14,45 @@ from collections.abc import Callable, Hashable
 
 from ._inputs import Terms
 from ._steps import NAP_MAX, Steps, T, Wait, Wakeup, now
+from .errors import Held, Refused
 
 WAITERS_MAX = 128
 PASSES_MAX = 128
 
 
+class _Line(list[Wakeup]):
+    # When a node last refused a `try_once`.
+    refused_at = -math.inf
+
+
 class Waiters:
     def __init__(self) -> None:
         # A thread may join a line just as it is dropped. That line still works, and the bound is only exceeded by it.
-        self._lines: dict[Hashable, list[Wakeup]] = {}
+        self._lines: dict[Hashable, _Line] = {}
         self._passes: dict[tuple[Hashable, str], Wakeup] = {}
 
     def may_have_room(self, terms: Terms) -> bool:
         """Whether the line is full, but its callers can't fill the lock. Only a node can then say that the lock is full."""
         return _holders_max(terms) > WAITERS_MAX and len(self._lines.get(_key_of(terms), ())) >= WAITERS_MAX
 
+    def try_once(self, terms: Terms, since: float, call: Callable[[], Steps[T]]) -> Steps[T | None]:
+        """Runs an acquire that doesn't wait. Returns None if a node refuses it, or has refused another `since` then.
+
+        Otherwise the tries of a crowd would hold up the client's other acquires.
+        """
+        line = self._lines.get(_key_of(terms), _Line())
+        if line.refused_at <= since:
+            try:
+                return (yield from call())
+            except (Held, Refused):
+                line.refused_at = now()
+        return None
+
     def run(self, terms: Terms, holds: str, wait_end: float, call: Callable[[], Steps[T]]) -> Steps[T]:
         """Runs an acquire at its turn, or else at the end of its wait: only a node can say that the lock is held."""
         key = _key_of(terms)
         turn = Wakeup()
-        line = self._lines.setdefault(key, [])
+        line = self._lines.setdefault(key, _Line())
         try:
             try:
                 line.append(turn)
@@ -50,7 +69,7 @@ class Waiters:
         finally:  # A signal handler may have raised in the first one.
             self._leave(key, holds, line, turn)
 
-    def _leave(self, key: Hashable, holds: str, line: list[Wakeup], turn: Wakeup) -> None:
+    def _leave(self, key: Hashable, holds: str, line: _Line, turn: Wakeup) -> None:
         if self._passes.get((key, holds)) is turn:
             del self._passes[key, holds]
         if turn in line:

@@ -61,18 +61,16 @@ module Lockstead
     # Runs the block in the background, once the client has a place for it. The time until then counts as waiting.
     #
     # If the callers ahead can't fill the lock, only a node can say that it is full. So a caller asks before it queues.
-    def in_turn
+    def in_turn(&block)
       @start = Lockstead.now
       wait_end = @start + @wait
       key = @fields.values_at(*Waiters::KEY) if @wait.positive?
       begin
         @ticket.run(wait_end + @cluster.timeout, key:, wait_end:, holds: @holds) do |give_up|
           @give_up = give_up
-          yield
+          @ticket.skipped? ? @cluster.admission.waiters.try_once(key, @start, &block) : block.call
         end
-      rescue Held, Refused
-        raise unless @ticket.skipped?
-
+      rescue Waiters::Full
         @ticket = Ticket.new(@cluster.admission)
         retry
       end

@@ -5,6 +5,9 @@ module Lockstead
   #
   # Only background threads may use it. They hold back interrupts, so each place that they take is also given back.
   class Line # :nodoc:
+    # For the line of a lock: when a node last refused a Waiters#try_once.
+    attr_accessor :refused_at
+
     # The block says how many places there are at the moment.
     def initialize(&size)
       @size = size

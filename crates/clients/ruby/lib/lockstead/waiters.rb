@@ -10,6 +10,9 @@ module Lockstead
     # wait for its lock.
     KEY = %i[name names any_of mode limit permits owner schedule unless_done].freeze
 
+    # The lock has no room, so the caller has to queue.
+    class Full < StandardError; end
+
     def initialize
       @mutex = Mutex.new
       @lines = {}
@@ -20,6 +23,18 @@ module Lockstead
     def enter(key, member, &admit) = with_line(key) { |line| line.enter(member) { admit.call } }
     def try_enter(key, member) = with_line(key) { |line| !line.full? && line.enter(member) }
     def withdraw(key, member) = with_line(key) { |line| line.withdraw(member) }
+
+    # Runs an acquire that doesn't wait. Raises Full if a node refuses it, or has refused another +since+ then.
+    # Otherwise the tries of a crowd would hold up the client's other acquires.
+    def try_once(key, since)
+      refused_at = with_line(key, &:refused_at)
+      raise Full if refused_at && refused_at > since
+
+      yield
+    rescue Held, Refused
+      with_line(key) { |line| line.refused_at = Lockstead.now }
+      raise Full
+    end
 
     def leave(key, holds, member)
       with_line(key) do |line|
