@@ -8,6 +8,7 @@ import lockstead.FencedLock;
 import lockstead.Guard;
 import lockstead.LockOptions;
 import lockstead.LocksteadClient;
+import lockstead.NotHolderException;
 import lockstead.internal.AdapterAccess;
 
 /** Closes its client in a shutdown hook, and only then lets its work finish, as Spring does. */
@@ -30,9 +31,14 @@ class Shutdown {
 
   private static void closeBeforeTheWorkEnds() throws InterruptedException {
     var client = LocksteadClient.create();
-    Guard job = client.lock("shutdown/job", BRIEF.schedule("0 3 1 1 *").zone(ZoneId.of("UTC")));
+    var yearly = BRIEF.schedule("0 3 1 1 *").zone(ZoneId.of("UTC"));
+    Guard job = client.lock("shutdown/job", yearly);
+    Guard looping = client.lock("shutdown/looping", yearly);
+    Guard listening = client.lock("shutdown/listening", yearly);
+    Guard kept = client.lock("shutdown/kept", BRIEF.keep(Duration.ofHours(1)));
+    Guard plain = client.lock("shutdown/plain", BRIEF);
     CountDownLatch told = new CountDownLatch(1);
-    job.onLost(loss -> told.countDown());
+    listening.onLost(loss -> told.countDown());
     FencedLock lock = client.reentrantLock("shutdown/lock", BRIEF);
     lock.lock();
     // This guard is never closed, and must not keep the JVM from exiting.
@@ -43,7 +49,8 @@ class Shutdown {
 
     Thread.interrupted(); // A leader is interrupted when it loses its lock.
     expect(told.await(0, SECONDS), "onLost has run");
-    expect(!job.isHeld() && job.lostReason().isPresent(), "the guard reports a loss");
+    expect(!looping.isHeld() && !plain.isHeld(), "the guards report a loss");
+    expect(kept.lostReason().isPresent(), "the loss has a reason");
     expect(!lock.isHeldByCurrentThread(), "the lock reports a loss");
 
     var other = LocksteadClient.create();
@@ -57,6 +64,19 @@ class Shutdown {
     lock.unlock();
     expect(other.getJob("shutdown/job").orElseThrow().lastSuccess().isPresent(), "a success");
     expect(other.get("shutdown/lock").holders().isEmpty(), "the lock is released");
+    plain.done();
+
+    for (Guard stopped : new Guard[] {looping, listening, kept}) {
+      String name = stopped.name();
+      expect(!other.get(name).holders().isEmpty(), name + " is still held");
+      try {
+        stopped.done();
+        expect(false, name + " may have stopped early, and is no success");
+      } catch (NotHolderException expected) {
+        expect(other.get(name).holders().isEmpty(), name + " is released");
+        expect(other.getJob(name).flatMap(it -> it.lastSuccess()).isEmpty(), "no success");
+      }
+    }
   }
 
   private static void expect(boolean isTrue, String what) {

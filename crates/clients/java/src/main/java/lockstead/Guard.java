@@ -24,6 +24,9 @@ public final class Guard implements AutoCloseable {
   private final Owners.Entry owner;
   private final LockOptions options;
 
+  /** The work has seen a loss, or listens for one. So a reported loss may have cut it short. */
+  private volatile boolean stopsAtLoss;
+
   Guard(Engine engine, Lease lease, Owners.Entry owner) {
     this.engine = engine;
     this.lease = lease;
@@ -53,7 +56,11 @@ public final class Guard implements AutoCloseable {
 
   /** Whether the lock can be counted on right now. It asks no node. */
   public boolean isHeld() {
-    return lease.isHeld() && !lease.isReportedLost();
+    boolean isHeld = lease.isHeld() && !lease.isReportedLost();
+    if (!isHeld) {
+      stopsAtLoss = true;
+    }
+    return isHeld;
   }
 
   /** How long the lock can be counted on without another renewal. Zero if it is not held. */
@@ -63,7 +70,7 @@ public final class Guard implements AutoCloseable {
 
   /** Why the lock was lost, if that happened before the guard was ended. */
   public Optional<LostReason> lostReason() {
-    return Optional.ofNullable(lease.reportedLoss()).map(NotHolderException::reason);
+    return Optional.ofNullable(isHeld() ? null : reportedLoss()).map(NotHolderException::reason);
   }
 
   /**
@@ -71,6 +78,7 @@ public final class Guard implements AutoCloseable {
    * already. It runs in a thread of its own. An exception from it is logged.
    */
   public void onLost(Consumer<? super NotHolderException> callback) {
+    stopsAtLoss = true;
     lease.onLost(Objects.requireNonNull(callback));
   }
 
@@ -86,6 +94,9 @@ public final class Guard implements AutoCloseable {
       keep(Duration.ofMillis(options.keepMs()));
     } else {
       endOnce();
+      if (isJob()) {
+        failIfCutShort();
+      }
       finish(isJob() ? this::recordSuccess : () -> sendRelease(null));
     }
   }
@@ -107,6 +118,7 @@ public final class Guard implements AutoCloseable {
       throw new IllegalStateException("keep needs an exclusive lock without a schedule");
     }
     endOnce();
+    failIfCutShort();
     if (restMs <= 0 || lease.loss() != null) {
       finish(() -> sendRelease(null));
       return;
@@ -161,6 +173,15 @@ public final class Guard implements AutoCloseable {
   private void endOnce() {
     if (!end()) {
       throw new IllegalStateException(this + " has ended already");
+    }
+  }
+
+  /** A shutdown reports a loss and keeps the lock. Work that it has stopped must run again. */
+  private void failIfCutShort() {
+    NotHolderException loss = stopsAtLoss ? reportedLoss() : null;
+    if (loss != null) {
+      finish(() -> sendRelease(isJob() ? "failed" : null));
+      throw loss;
     }
   }
 
