@@ -10,6 +10,7 @@ use std::thread;
 use std::time::Duration;
 
 use tracing::level_filters::LevelFilter;
+use tracing::subscriber::NoSubscriber;
 use tracing::{Dispatch, Level, Span, dispatcher};
 
 /// Further events are dropped while so many wait.
@@ -44,14 +45,19 @@ pub(crate) fn debug_later(log: impl FnOnce() + Send + 'static) {
 }
 
 fn later(level: Level, log: impl FnOnce() + Send + 'static) {
-    // No subscriber wants the event. `tracing` may still pass it to the crate `log`, but only as long as nobody sets one.
-    if level > LevelFilter::current() {
+    let subscriber = dispatcher::get_default(Dispatch::clone);
+    // As long as nobody sets a subscriber, `tracing` may pass events to the crate `log`, whose logger can block too.
+    let may_reach_logger = level == Level::WARN && subscriber.is::<NoSubscriber>();
+    if level > LevelFilter::current() && !may_reach_logger {
         return log();
     }
     flush_when_this_thread_ends();
-    let subscriber = dispatcher::get_default(Dispatch::clone);
     let span = Span::current();
-    let event = Box::new(move || dispatcher::with_default(&subscriber, || span.in_scope(log)));
+    let event: Event = if may_reach_logger {
+        Box::new(log)
+    } else {
+        Box::new(move || dispatcher::with_default(&subscriber, || span.in_scope(log)))
+    };
     let mut queue = queue();
     if queue.events.len() < QUEUE_LEN_MAX {
         queue.events.push_back(event);
@@ -88,5 +94,17 @@ fn queue() -> MutexGuard<'static, Queue> {
 impl Drop for Flush {
     fn drop(&mut self) {
         drop(WRITER_HAS_ENDED.wait_timeout_while(queue(), FLUSH_TIME_MAX, |queue| queue.has_writer));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_leaves_its_thread_even_without_a_subscriber() {
+        let (sender, logged_by) = std::sync::mpsc::channel();
+        warn_later(move || sender.send(thread::current().id()).unwrap());
+        assert_ne!(logged_by.recv().unwrap(), thread::current().id());
     }
 }
