@@ -19,7 +19,6 @@ use super::retry::{Earlier, Untried};
 use super::schedule::Turn;
 use crate::holders::labels::{self, Labels};
 use crate::holders::{blockers, hints, scripts};
-use crate::system::mark;
 
 /// Why the holder has no lock.
 pub(super) enum Unacquired {
@@ -47,6 +46,7 @@ impl Request<'_> {
         tokio::select! {
             biased;
             acquired = self.acquire(messages) => acquired,
+            name = in_the_way::until_nested(args, self.client) => Err(Unacquired::Nested(name)),
             never = blockers::announce(&args.name, &args.terms, &own, self.client), if !args.quiet => never,
         }
     }
@@ -59,18 +59,6 @@ impl Request<'_> {
                 Err(Unacquired::Refused(_)) => wait = rest_of(wait, started),
                 acquired => return acquired,
             }
-        }
-        let fences = mark::enclosing_fences();
-        let enclosing = tokio::select! {
-            found = in_the_way::filled_by(&fences, self.args, self.client) => found,
-            _exec_has_ended = messages.receive::<ExecMessage>() => return Err(Unacquired::ExecHasEnded),
-        };
-        if let Some(name) = enclosing.map_err(|error| Unacquired::Refused(error.into()))? {
-            // A wait would never end. The node is still asked, because it may refuse for another reason first.
-            return match attempt(self.lock(self.labels()), messages, pending()).await {
-                Err(Unacquired::Refused(NotAcquired::Held(lock))) if !lock.is_done => Err(Unacquired::Nested(name)),
-                tried => tried,
-            };
         }
         match (self.wait_for_lock(wait, messages).await, self.last_wait) {
             (Err(Unacquired::Refused(NotAcquired::Held(lock))), Some(wait)) if !lock.is_done => {

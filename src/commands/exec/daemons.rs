@@ -121,7 +121,7 @@ pub(super) fn advice(work: &[Process]) -> String {
     if options.is_empty() {
         return String::new();
     }
-    format!(". To let a daemon run on without the lock, add `{}`", options.join(" "))
+    format!(". To let all background processes of such a name run on without the lock, add `{}`", options.join(" "))
 }
 
 /// Reads a value of `--leave`. A process may have a title for its name, such as `node /srv/app.js`, and the kernel may have

@@ -3,9 +3,8 @@
 use std::future::pending;
 use std::time::Duration;
 
-use futures::future::try_join_all;
-use lockstead_client::api::{Holder, HolderBody, rfc3339};
-use lockstead_client::{CallError, Claim, Client, Freshness, Renew, RenewOutcome};
+use lockstead_client::api::{Holder, HolderBody, Holders, rfc3339};
+use lockstead_client::{CallError, Claim, Client, Freshness, InTheWay, Renew, RenewOutcome};
 use tokio::time::{sleep, timeout};
 
 use super::args::ExecArgs;
@@ -13,9 +12,12 @@ use super::schedule::Turn;
 use super::times::TTL_MIN;
 use crate::holders::blockers::{LOOK_UP_TIME_MAX, SAY_AFTER, look_up};
 use crate::options::token_in_environment;
+use crate::system::mark;
 
-/// How often a scheduled job looks again while it can't tell who is in its way.
+/// How often exec looks again while it can't tell who is in its way.
 const LOOK_UP_INTERVAL: Duration = Duration::from_secs(5);
+/// A nested exec whose acquire is answered within this time needs no lookup.
+const NESTED_LOOK_UP_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns if a scheduled job turns out to be no standby: the lock's holder runs an earlier period, or is no run of the job.
 pub(super) async fn until_no_standby(name: &str, turn: &Turn, client: &Client) {
@@ -40,30 +42,57 @@ async fn is_run_by_holder(name: &str, turn: &Turn, client: &Client) -> Option<bo
     }
 }
 
+/// Returns the lock for which this exec would wait for ever, because enclosing execs hold it. Otherwise it never returns.
+pub(super) async fn until_nested(args: &ExecArgs, client: &Client) -> String {
+    sleep(NESTED_LOOK_UP_DELAY).await;
+    loop {
+        match filled_by(&mark::enclosing_fences(), None, args, client).await {
+            Ok(Some(name)) => return name,
+            Ok(None) => pending().await,
+            Err(_) => sleep(LOOK_UP_INTERVAL).await,
+        }
+    }
+}
+
 /// The lock that this exec can't get because of the holds with these fences alone, if there is one. Of a pool, they must
-/// fill all locks.
-pub(super) async fn filled_by(fences: &[u64], args: &ExecArgs, client: &Client) -> Result<Option<String>, CallError> {
+/// fill all locks. Those that the `refusal` doesn't show are looked up.
+pub(super) async fn filled_by(
+    fences: &[u64],
+    refusal: Option<&InTheWay>,
+    args: &ExecArgs,
+    client: &Client,
+) -> Result<Option<String>, CallError> {
     if fences.is_empty() {
         return Ok(None);
     }
-    let names = args.terms.names(&args.name);
-    let replies = try_join_all(names.iter().map(|name| client.lock_state(name, Freshness::Linearizable))).await?;
     let is_own = |holder: &&Holder| !holder.body.done && fences.contains(&holder.body.fence.0);
-    let mut full: Vec<_> = replies.into_iter().filter_map(|reply| reply.outcome).collect();
-    full.retain(|lock| !args.terms.fits_beside(lock.held.holders.iter().filter(is_own).map(|holder| &holder.terms)));
-    if args.terms.is_pool() && full.len() < names.len() {
-        return Ok(None);
+    let has_room = |held: &Holders| args.terms.fits_beside(held.holders.iter().filter(is_own).map(|it| &it.terms));
+    for name in args.terms.names(&args.name) {
+        // The refusal of a paused lock shows no holders.
+        let fits = match refusal.filter(|lock| lock.name == name && lock.paused.is_none()) {
+            Some(lock) => has_room(&lock.held),
+            None => client.lock_state(name, Freshness::Linearizable).await?.outcome.is_none_or(|it| has_room(&it.held)),
+        };
+        match (args.terms.is_pool(), fits) {
+            (true, true) => return Ok(None),
+            (false, false) => return Ok(Some(name.to_owned())),
+            _ => {}
+        }
     }
-    Ok(full.into_iter().next().map(|lock| lock.name))
+    Ok(args.terms.pool().first().cloned())
 }
 
-/// As [`filled_by`], for the hold on the lock `name` whose token is in `LOCKSTEAD_TOKEN`.
-pub(super) async fn filled_by_token(name: &str, args: &ExecArgs, client: &Client) -> Result<Option<String>, CallError> {
+/// As [`filled_by`], for the hold on the refused lock whose token is in `LOCKSTEAD_TOKEN`.
+pub(super) async fn filled_by_token(
+    refusal: &InTheWay,
+    args: &ExecArgs,
+    client: &Client,
+) -> Result<Option<String>, CallError> {
     let Some(token) = token_in_environment() else { return Ok(None) };
     // Only a renewal tells which hold a token is for. With the shortest TTL, it leaves the deadline as it is.
-    let renewal = Renew { name: name.to_owned(), claim: Claim::Token(token), ttl: Some(TTL_MIN), done: false };
+    let renewal = Renew { name: refusal.name.clone(), claim: Claim::Token(token), ttl: Some(TTL_MIN), done: false };
     match client.renew(&renewal).await?.outcome {
-        RenewOutcome::Renewed(renewed) => filled_by(&[renewed.answer.fence.0], args, client).await,
+        RenewOutcome::Renewed(renewed) => filled_by(&[renewed.answer.fence.0], Some(refusal), args, client).await,
         RenewOutcome::NotHolder => Ok(None),
     }
 }

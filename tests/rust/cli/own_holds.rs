@@ -42,3 +42,18 @@ fn top_counts_a_nested_exec_only_if_it_is_refused() {
     let refusals = top["locks"].as_array().unwrap().iter().map(|lock| lock["refusals"].as_u64().unwrap());
     assert_eq!(refusals.sum::<u64>(), 1, "{top}");
 }
+
+#[test]
+fn a_nested_wait_rides_out_an_outage_and_still_finds_that_it_waits_for_itself() {
+    let mut cluster = Cluster::start(1);
+    let inner = "lockstead exec L --wait 5m --timeout 100ms true";
+    let line = format!("lockstead exec L --ttl 1h -- sh -c 'echo; read a; {inner}'");
+    let mut job = Line::start(&cluster.api(1).address.to_string(), &line);
+    job.prints();
+    cluster.kill_all();
+    job.go_on();
+    job.says("WARN");
+    cluster.start_all();
+    assert_eq!(job.exit_code(), Some(2));
+    assert!(job.rest_of_stderr().contains("would wait for itself"));
+}
