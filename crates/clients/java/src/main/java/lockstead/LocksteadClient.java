@@ -235,7 +235,8 @@ public final class LocksteadClient implements AutoCloseable {
    *
    * <p>A framework may close the client while its tasks still run. So while the JVM is shutting
    * down, an open guard only reports a loss. Its lock is renewed until the guard is ended, which
-   * succeeds, or until the JVM exits.
+   * succeeds, or until the JVM exits. But work that has seen the report, or has an {@code onLost},
+   * can neither record a job's success nor keep its lock, because it may have stopped early.
    *
    * <p>A lock from the ShedLock provider or the lock registry reports no loss, and is renewed until
    * it is unlocked, whenever the client is closed. The threads then end with the last such lock.
