@@ -75,7 +75,7 @@ async fn release_by(owner: Owner<'_>, api: &ApiArgs) -> Result<Exit, Failure> {
     if let RenewOutcome::Renewed(renewed) = reply.outcome {
         let fence = renewed.answer.fence.0;
         let ttl = FETCH_TTL_MAX.min(Duration::from_millis(renewed.answer.ttl_ms));
-        if let Some(terms) = ask(api, terms_of(owner, fence, api.nodes.timeout)).await?
+        if let Some(terms) = ask(api, Box::pin(terms_of(owner, fence, api.nodes.timeout))).await?
             && let Some(released) = ask(api, release_hold(owner, fence, ttl, terms)).await?
         {
             say(&format!("released {}", quoted(owner.lock)));

@@ -55,7 +55,7 @@ pub(crate) fn run(hold_args: &ExecHoldArgs) -> Result<Exit, Failure> {
         }
         let last_wait = follows_release.then_some(lingering::RELEASE_TIME_MAX);
         let request = Request { args, turn: turn.as_ref(), earlier, last_wait, exec, client: &client };
-        let guard = match request.send(&mut messages).await {
+        let guard = match Box::pin(request.send(&mut messages)).await {
             Ok(guard) => guard,
             Err(Unacquired::ExecHasEnded) => return Ok(Exit::Done),
             Err(Unacquired::Nested(name)) => return Err(refusal::nested(&name)),
