@@ -25,24 +25,45 @@ run_program() {
     if is_foreign; then "qemu-${machine_of[$arch]}" "$program" "$@"; else "$program" "$@"; fi
 }
 
-# Only the last step, the link, differs from `cargo build --profile dist`.
+# compile DIRECTORY [FLAG OF rustc]: without a flag, only the link differs from `cargo build --profile dist`.
 compile() {
-    local linker=()
-    if is_foreign; then linker=(--config "target.$(rust_target).linker='$(gnu gcc)'"); fi
+    local settings=() variables=() flags
+    if is_foreign; then settings=(--config "target.$(rust_target).linker='$(gnu gcc)'"); fi
+    if (($# > 1)); then
+        # Cargo adds this to the flags of .cargo/config.toml. But if the caller has set flags, it reads only those.
+        settings+=(--config "target.$(rust_target).rustflags=['''$2''']")
+        if [[ -v CARGO_ENCODED_RUSTFLAGS || -v RUSTFLAGS ]]; then
+            read -ra flags <<<"${RUSTFLAGS-}"
+            flags=(${CARGO_ENCODED_RUSTFLAGS:+"$CARGO_ENCODED_RUSTFLAGS"} "${flags[@]}" "$2")
+            variables=("CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")")
+        fi
+    fi
     # Cargo would compile ring, and all that uses it, again for each new SOURCE_DATE_EPOCH.
-    env --unset SOURCE_DATE_EPOCH \
-        cargo rustc --locked --profile dist --target "$(rust_target)" --target-dir "$target" "${linker[@]}" \
+    env --unset SOURCE_DATE_EPOCH "${variables[@]}" \
+        cargo rustc --locked --profile dist --target "$(rust_target)" --target-dir "$1" "${settings[@]}" \
         --bin lockstead -- -C target-feature=+crt-static -C link-arg=deploy/packaging/resolver.c
+}
+
+build_program() {
+    if [[ -n $no_pgo ]]; then
+        compile "$target"
+    elif is_foreign; then
+        say "the program for $arch is built without PGO, because the training needs a machine with that CPU"
+        compile "$target"
+    else
+        compile_with_pgo
+    fi
 }
 
 # Leaves the stripped program in `program`, its manual pages and completions in `share`, and its licences in `notices`.
 prepare_program() {
     local source=${prebuilt:-$target/$(rust_target)/dist/lockstead} headers said
     program=$work/$arch/lockstead share=$work/$arch/share notices=$work/$arch/THIRD-PARTY-NOTICES
-    [[ -n $prebuilt ]] || compile
+    [[ -n $prebuilt ]] || build_program
     headers=$(LC_ALL=C readelf --file-header --program-headers "$source" 2>/dev/null) || fail "$source is not a program"
     [[ $headers == *"${elf_machine_of[$arch]}"* ]] || fail "$source is not a program for $arch. Give its --arch"
     [[ $headers != *INTERP* ]] || fail "$source needs shared libraries, and the packages bring none. Give a static one"
+    ! is_instrumented "$source" || fail "$source is instrumented for PGO, so it is slow and writes a profile at each exit"
 
     mkdir -p "$share"/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
     "$(gnu strip)" -o "$program" "$source"

@@ -6,7 +6,7 @@ import tarfile
 from pathlib import Path
 
 from tests.support.commands import run
-from tests.support.product import under_test
+from tests.support.product import LastRelease, under_test
 from tests.support.tools import JAVA, NODE, PHP, PYTHON_PACKAGES, RUBY, Conda, Crate, Debian
 
 # Neither Debian nor conda-forge has it. Only its busiest crates are optimised.
@@ -17,8 +17,21 @@ CARGO_ABOUT = Crate(
 )
 HELM = Conda("kubernetes-helm=4.2.0")
 MDBOOK = Conda("mdbook=0.5.2")
+# For PGO. Its major version must be that of the LLVM in rustc.
+LLVM_TOOLS = Conda("llvm-tools=22")
 IMAGE_TOOLS = Debian("buildah", "gcc", "git", "readelf=binutils"), CARGO_ABOUT
-RELEASE_TOOLS = Debian("composer", "npm"), JAVA, NODE, PHP, RUBY, *IMAGE_TOOLS, HELM, MDBOOK, PYTHON_PACKAGES
+RELEASE_TOOLS = (
+    Debian("composer", "npm"),
+    JAVA,
+    NODE,
+    PHP,
+    RUBY,
+    *IMAGE_TOOLS,
+    HELM,
+    LLVM_TOOLS,
+    MDBOOK,
+    PYTHON_PACKAGES,
+)
 # To build for arm64 on x86-64.
 CROSS_TOOLS = Debian(
     "aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu",
@@ -29,13 +42,15 @@ CROSS_TOOLS = Debian(
     "/usr/lib/x86_64-linux-gnu/libxml2.so.2=libxml2",
     "/usr/lib/x86_64-linux-gnu/libz3.so.4=libz3-4",
 )
-BUILD_SECONDS_MAX = 3_600
+BUILD_SECONDS_MAX = 7_200
 
 
-def make_release(out: Path, *words: str) -> None:
+def make_release(out: Path, *words: str, pgo: bool = False) -> None:
     """Builds in the tree itself, so that cargo can reuse its last build. A program from `--program` must be static."""
     tested = under_test()
     options = ["--program", tested.given_program] if tested.given_program else []
+    if not pgo and not isinstance(tested, LastRelease):
+        options.append("--no-pgo")
     run(tested.tree / "deploy/release", "--out", out, *options, *words, cwd=tested.tree, timeout=BUILD_SECONDS_MAX)
 
 

@@ -55,7 +55,7 @@ def build_release(folder):
         make_release(files, *ALL_BUT_BRANCHES)
     else:
         copy_working_tree(copy)
-        make_release(files)
+        make_release(files, pgo=True)
     run(copy / "deploy/release", "--out", files, "branches")
     run("git", "clone", "--quiet", "--bare", copy, repository)
     push_branches(copy, **release.variables)
