@@ -22,7 +22,8 @@ compile_with_pgo() {
     say "PGO: the instrumented program"
     compile "$target/pgo" -Cprofile-generate
     say "PGO: the training"
-    python3 deploy/packaging/train.py "$target/pgo/$(rust_target)/dist/lockstead" "$raw" || fail "the training failed"
+    python3 deploy/packaging/train.py "$target/pgo/$(rust_target)/dist/lockstead" "$raw" ||
+        fail "the training failed. Try again on an idle machine, or give --no-pgo"
     quietly "$profdata" merge --output "$profile" "$raw"/*.profraw
     [[ $("$profdata" show --covered "$profile") == *lockstead_raft* ]] || fail "the training left an empty profile"
     say "PGO: the final program"

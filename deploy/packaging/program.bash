@@ -33,8 +33,9 @@ compile() {
         # Cargo adds this to the flags of .cargo/config.toml. But if the caller has set flags, it reads only those.
         settings+=(--config "target.$(rust_target).rustflags=['''$2''']")
         if [[ -v CARGO_ENCODED_RUSTFLAGS || -v RUSTFLAGS ]]; then
-            read -ra flags <<<"${RUSTFLAGS-}"
-            flags=(${CARGO_ENCODED_RUSTFLAGS:+"$CARGO_ENCODED_RUSTFLAGS"} "${flags[@]}" "$2")
+            flags=(${CARGO_ENCODED_RUSTFLAGS:+"$CARGO_ENCODED_RUSTFLAGS"})
+            [[ -v CARGO_ENCODED_RUSTFLAGS ]] || read -ra flags <<<"${RUSTFLAGS//$'\n'/ }"
+            flags+=("$2")
             variables=("CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")")
         fi
     fi

@@ -52,7 +52,7 @@ def test_a_failed_training_fails_the_release(failed_release, release, app):
 
 
 def test_the_callers_flags_are_kept(failed_release):
-    said = failed_release(scripts={"cargo": 'echo "$CARGO_ENCODED_RUSTFLAGS"; exit 1'}, RUSTFLAGS="-C  opt-level=2")
+    said = failed_release(scripts={"cargo": 'echo "$CARGO_ENCODED_RUSTFLAGS"; exit 1'}, RUSTFLAGS="-C \nopt-level=2")
     assert "-C\x1fopt-level=2\x1f-Cprofile-generate" in said
 
 
