@@ -1,4 +1,4 @@
-"""The benchmarks of docs/performance.md. Run them on an idle machine, with a release build.
+"""The benchmarks of docs/performance.md and docs/benchmarks.md. Run them on an idle machine, with a release build.
 
 `NAME --help` says what one measures and needs. The nodes' data is in $TMPDIR, or else in /var/tmp.
 """
