@@ -28,7 +28,7 @@ class Job:
 class Run:
     """One run of a pipeline, in a folder of its own. Closing `stack` kills its processes."""
 
-    # The heading above the pipeline in docs/recipes.md.
+    # The heading above the pipeline in docs/pipelines.md.
     HEADING: str
 
     def __init__(self, pipeline: dict, number: int, folder: Path, variables: dict[str, str], stack: ExitStack) -> None:

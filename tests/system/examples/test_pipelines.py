@@ -75,8 +75,8 @@ def project(program: Path, cluster: Cluster, tmp_path: Path) -> Iterator[Project
 
 
 def printed(runner: type[Run]) -> str:
-    page = (under_test().tree / "docs/recipes.md").read_text()
-    return BLOCK.search(page, page.index(f"\n### {runner.HEADING}\n"))[3]
+    page = (under_test().tree / "docs/pipelines.md").read_text()
+    return BLOCK.search(page, page.index(f"\n## {runner.HEADING}\n"))[3]
 
 
 @cache

@@ -1,4 +1,4 @@
-"""docs/recipes.md: each command reaches the program that it names, and each recipe keeps its promises."""
+"""The guides' recipes: each command reaches the program that it names, and each recipe keeps its promises."""
 
 import os
 import re
@@ -17,7 +17,8 @@ from tests.support.expect import PATIENCE, eventually
 from tests.support.product import under_test
 from tests.support.real_redis import REDIS_TOOLS, real_redis
 
-PAGE = (under_test().tree / "docs/recipes.md").read_text()
+GUIDES = "jobs", "recipes", "kinds-of-locks", "file-locks", "fencing"
+PAGE = "".join((under_test().tree / f"docs/{guide}.md").read_text() for guide in GUIDES)
 # The programs that the page's commands start, in order, and whether each has a lock.
 RUNS = [
     "backup.sh locked",

@@ -35,7 +35,7 @@ def test_a_job_has_the_result_that_it_has_under_flock(
 
 
 def test_the_manual_names_each_difference() -> None:
-    page = (under_test().tree / "docs/exec.md").read_text()
+    page = (under_test().tree / "docs/file-locks.md").read_text()
     section = page.partition("\n## Differences from flock\n")[2].partition("\n## ")[0]
     text = " ".join(section.split())
     names = {difference.named_by for job in JOBS for difference in job.differences.values()}
@@ -44,7 +44,7 @@ def test_the_manual_names_each_difference() -> None:
 
 @pytest.mark.needs(*HOST_TOOLS, TOOLS, ANSIBLE)
 def test_the_nightly_recipe_runs_ansible_once(program: Path, cluster: Cluster, tmp_path: Path) -> None:
-    page = (under_test().tree / "docs/recipes.md").read_text()
+    page = (under_test().tree / "docs/jobs.md").read_text()
     [printed] = re.findall(r"^0 3 \* \* \* (.*)", page, re.MULTILINE)
     # The period has just begun, as under cron. So no other begins during the test.
     begin = datetime.now(UTC) - timedelta(minutes=1)
