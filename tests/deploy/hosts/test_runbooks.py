@@ -80,7 +80,7 @@ def test_disks_are_put_back_to_a_snapshot(network: Network, package: Path) -> No
 
     forgotten_fence = next_fence()
     put_back(network, HOSTS)
-    runbook = printed("backup.md", "Disks put back to a snapshot")
+    runbook = printed("recovery.md", "Disks put back to a snapshot")
     # A recovery that is refused must leave the other nodes their data.
     assert paste(f"CLUSTER_ID={'0' * 32}\n{runbook}") != 0
     assert paste(f"CLUSTER_ID={cluster_id('n2.example')}\n{runbook}") == 0
@@ -96,10 +96,10 @@ def test_the_last_disk_is_recovered_on_a_host_with_a_new_name(network: Network, 
         network.power_off(host)
     add_hosts(network, [NEW_HOST], package)
     run(f"cp -r n1.example/var/lib/lockstead {NEW_HOST}/var/lib; rm -r cluster/n?.example")
-    on_host(NEW_HOST, mentioned("backup.md", "At a new address", "chown"))
-    recover = mentioned("backup.md", "Recovery from one survivor", "runuser")
+    on_host(NEW_HOST, mentioned("recovery.md", "At a new address", "chown"))
+    recover = mentioned("recovery.md", "Recovery from one survivor", "runuser")
     on_host(NEW_HOST, re.sub("[0-9a-f]{32}", cluster_id(NEW_HOST), recover))
-    assert paste(printed("backup.md", "At a new address")) == 0
+    assert paste(printed("recovery.md", "At a new address")) == 0
 
     add_hosts(network, ["n5.example"], package)
     said = run(mentioned("membership.md", "Grow", "lockstead cert add").replace("10.0.0.4", "n5.example"))

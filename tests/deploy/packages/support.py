@@ -122,5 +122,5 @@ def virtual_environment(app):
 
 
 def push_branches(copy, **variables):
-    lines = re.search("```sh\n(.*?)```", section("docs/install.md", "Branches for npm and Composer"), re.DOTALL)[1]
+    lines = re.search("```sh\n(.*?)```", section("docs/releasing.md", "Branches for npm and Composer"), re.DOTALL)[1]
     shell([lines], copy, **variables)

@@ -1,4 +1,4 @@
-//! The transcripts of docs/membership.md are true.
+//! The transcripts of docs/cluster-reference.md are true.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -87,7 +87,7 @@ fn same_shape(shown: &Value, found: &Value) -> bool {
 
 #[test]
 fn the_procedures_for_operators_give_the_answers_that_are_shown() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/membership.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/cluster-reference.md");
     let exchanges = exchanges(&std::fs::read_to_string(page).expect("the page is there"));
     assert!(exchanges.len() >= 5, "only {} commands: are they still written as `$ curl`?", exchanges.len());
     let mut cluster = Cluster::start(3);

@@ -36,7 +36,7 @@ pytestmark = [pytest.mark.full, pytest.mark.needs(MATPLOTLIB)]
 WINDOW_SECONDS, FAULT_AFTER_SECONDS, WORKER_LATE_SECONDS_MAX = 20, 5, 120
 # Small bounds, so that the history and the log reach them in the warm-up.
 NODE_OPTIONS = [f"--history-bytes={1 << 20}", f"--snapshot-bytes={1 << 20}", f"--tail-bytes-max={4 << 20}"]
-# The bound of docs/deploy.md for these options, with 2 MiB for its last two terms.
+# The bound of docs/cluster-reference.md for these options, with 2 MiB for its last two terms.
 LOG_MIB_MAX = 4 + 2 * 1 + 2
 # These fill the ring of 65,536 events and sled's cache of 8 MiB, and make the store reuse its segments.
 WARM_UP_NAMES = 200_000
