@@ -1,6 +1,11 @@
 /// <reference lib="esnext.disposable" />
 
-/** All times are in milliseconds. */
+/**
+ * All times are in milliseconds.
+ *
+ * An unknown option gives a process warning. `require("lockstead")` works too,
+ * also in Jest, and fake timers don't affect a lock.
+ */
 export class Client {
   /**
    * Connects to nothing yet.
@@ -113,7 +118,8 @@ export class Client {
    * holding the lock, or a fence, protects anything.
    *
    * It has a connection of its own, which closes when you leave the loop or
-   * `signal` aborts. Events are read only as fast as you take them.
+   * `signal` aborts. Events are read only as fast as you take them. An open watch
+   * keeps the program running.
    *
    * If no node opens the stream within `timeout`, you get an `UnavailableError`.
    * Once one has, the watch reconnects and resumes by itself for ever. A
@@ -296,6 +302,11 @@ export interface WorkOptions extends LockOptions {
 /**
  * A lock that renews itself. It doesn't keep the program running: if that ends
  * without a release, the lock ends with its TTL.
+ *
+ * Renewals need the event loop, so yield with `setImmediate` between long steps.
+ * After `setTimeout`, Node.js may start the next step without reading its
+ * sockets. Over https, the renewals of many locks need new connections, and steps
+ * of over 2 s can stretch a TLS handshake beyond the 10 s that a node allows.
  *
  * A lock from a `Client` always has `names`, `done` and `fail`. They are optional
  * so that a mock can leave them out.

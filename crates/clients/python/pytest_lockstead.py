@@ -31,7 +31,14 @@ Definitions = dict[str, Any]
 def lockstead_endpoints(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """Starts a new Lockstead cluster for this test, and gives its address. It also sets LOCKSTEAD_ENDPOINTS.
 
-    Clients that were made earlier use this cluster too.
+    Every client uses this cluster, even one that was made earlier, if it has no endpoints, those of the shell's
+    LOCKSTEAD_ENDPOINTS (or else the default), or those of an earlier test. Its API key and CA are ignored. A client for
+    another loopback address, such as the test's proxy, keeps that address. Calls to any other host raise `Unavailable`,
+    as do calls before the cluster has started and after it has ended. A subprocess must read LOCKSTEAD_ENDPOINTS.
+
+    Fixtures of a wider scope may depend on this one too. They and their tests share one cluster until the session ends.
+    Meanwhile, tests without this fixture also use the shared cluster. A test with this fixture but none of the wider
+    ones still gets a new cluster.
     """
     with _cluster(monkeypatch) as endpoints:
         yield endpoints

@@ -15,6 +15,9 @@ use Symfony\Component\Lock\PersistingStoreInterface;
 
 /**
  * Lets Symfony's lock component take its locks from Lockstead: `new LockFactory(new SymfonyStore($client))`.
+ *
+ * acquireRead() takes an exclusive lock, because Symfony expects to upgrade and downgrade read locks, which Lockstead
+ * can't do. A lock lasts for the TTL of createLock(), or else for the store's.
  */
 final class SymfonyStore implements PersistingStoreInterface
 {

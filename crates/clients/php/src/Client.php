@@ -16,14 +16,21 @@ use SplFileInfo;
 use Throwable;
 
 /**
- * Locks from a Lockstead cluster. All times are in seconds.
+ * Locks from a Lockstead cluster. All times are in seconds. Seconds::of() converts a DateInterval.
  *
  * A call that doesn't do what it should throws one of four exceptions: HeldException, NotHolderException,
  * RefusedException or UnavailableException. All of them are LocksteadExceptions. An argument that makes no sense, such
  * as NAN, is an InvalidArgumentException.
  *
+ * The client uses the curl extension if that is loaded, and plain sockets otherwise. With curl, a new connection is
+ * delayed by up to 3 s if the first IP address of a host name doesn't respond, so list each node as an endpoint.
+ *
+ * A signal handler may exit, throw, or use the client. If it interrupts an acquire without an owner, the client
+ * releases any lock that was granted. When a forked child exits, PHP may end the parent's TLS connections, and the
+ * parent then opens new ones.
+ *
  * The arrays that it returns are those of the HTTP interface. PHPStan, Psalm and Mago read their types from here.
- * Older nodes leave out the optional keys.
+ * Older nodes leave out the optional keys. To use a type in your code, import it with the tag `psalm-import-type`.
  *
  * @psalm-type Holder = array{
  *     fence: int,
@@ -101,7 +108,8 @@ class Client
     private bool $outages = false;
 
     /**
-     * Connects to nothing yet. Variables are read from the environment, $_ENV and $_SERVER, in this order.
+     * Connects to nothing yet. Variables are read from the environment, $_ENV and $_SERVER, in this order. An empty
+     * one counts as unset.
      *
      * @param string|list<string|\Stringable>|null $endpoints
      *     nodes of one cluster, as in "http://10.0.0.1:7401,http://10.0.0.2:7401"; they are all http or all https; by
@@ -173,7 +181,7 @@ class Client
      * Returns a copy of this client whose with() and lock() run a job that is to succeed once in each period of a
      * schedule. They throw an AlreadyDoneException if this period has succeeded, or if the job is paused. Work that
      * returns is a success. After lock(), call Lock::done() or Lock::failed(). Not with `keep`, `owner`, `unlessDone`
-     * or the options of using().
+     * or the options of using(). The copy shares this client's connections, and can't acquire() a bare token.
      *
      * @param string                   $schedule a cron expression, such as "0 3 * * *"
      * @param string|DateTimeZone|null $zone     its IANA time zone; by default this host's, not PHP's date.timezone
@@ -432,6 +440,9 @@ class Client
      *
      * It connects when you begin to iterate, and throws an UnavailableException if no node serves it within the
      * client's timeout. After that it reconnects for ever. The connection is closed when the generator is destroyed.
+     *
+     * You can use the client inside the loop, but the wait for the next event has no timeout. A `state` event lists
+     * all holders, and must fit into memory_limit.
      *
      * @param bool        $renewals also yield an event for each renewal
      * @param string|null $after    the id of an event, to go on from there; if the node can't, the watch begins with a

@@ -73,6 +73,13 @@ class Lock(Guard):
     Send `fence` with every write to what the lock protects, and let that refuse a lower one than it has seen. `token`
     is a secret. `names` are all its locks in the order given, and `name` is the first. With a `schedule`,
     `period` is the time at which the period of this run began.
+
+    Inside its block, the same thread, task or greenlet may enter `with lock:` again, and any other gets `NotHolder`.
+    Only the outermost block releases the lock, and decides a job's result. A held lock that is garbage-collected gives
+    a `ResourceWarning`.
+
+    In a forked child, the lock counts as lost, and releasing it does nothing. A new `with` block on it raises
+    `NotHolder`, and one that began before the fork logs a warning at its end.
     """
 
     def __init__(self, calls: Calls, hold: Hold, keep: float, *, is_for_block: bool) -> None:

@@ -28,6 +28,19 @@ class Client:
     Nodes at `https://` addresses may want a `key`, or one from a `key_file`: by default LOCKSTEAD_KEY of the
     environment, or else LOCKSTEAD_KEY_FILE. `ca` is a PEM file with the certificates to trust in place of those of the
     system, by default LOCKSTEAD_CA.
+
+    The dictionaries that calls return are the JSON of the API, so their times are in milliseconds. Until you configure
+    logging, warnings about declaring a job go to stderr.
+
+    You may patch for gevent or eventlet before or after the import. A call that waits blocks only its own greenlet. One
+    real thread renews all locks, so it goes on while a C call blocks all greenlets. The limits on requests in flight
+    apply to all threads together, but per event loop with asyncio, and per thread with greenlets.
+
+    An interrupted call waits up to a second for its release, and then leaves that to a background thread. An
+    interrupted acquire with an `owner` leaves the queue, but releases nothing.
+
+    A call or a watch that is under way at a fork goes on in the parent, and raises `Unavailable` in the child. To use
+    `AsyncClient` in a child, start a new event loop.
     """
 
     def __init__(
@@ -90,6 +103,9 @@ class Client:
         that `at` (by default now) falls into, in the IANA time `zone` (by default this host's). If it has succeeded,
         also while you wait, this raises `AlreadyDone`. The `with` block ends with `Lock.done`, or with `Lock.failed` if
         it raises. `schedule` doesn't work with `keep`, `owner`, `shared`, `limit` or `also`.
+
+        `at` needs a time zone. `sys.exit(0)` in the block is a success, except in a signal handler, in a callback of
+        `loop.add_signal_handler`, or in `except KeyboardInterrupt`.
         """
         wanted = terms(
             name,
@@ -138,6 +154,10 @@ class Client:
 
         For an `async def`, the lock is taken as `AsyncClient` does. There is no `any_of`, because the function could
         not tell which lock it has.
+
+        The function can't be a generator. With `schedule` or `keep`, only finished work counts. So the decorator waits
+        for a returned future or list of futures, and for any awaitable that an `async def` returns. It raises
+        `TypeError` for a lazy iterator such as `map`, and if a plain `def` returns something that needs an event loop.
         """
         wanted = terms(
             name,

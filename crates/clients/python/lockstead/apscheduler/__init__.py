@@ -48,6 +48,16 @@ def add_job_on_one_host(
 
     Each run has a thread of its own. An `async def` runs in the scheduler's event loop, or in a new one if it has none.
 
+    The `shutdown` of a scheduler on an event loop cancels each `async def`, and waits for no job. To change a job's
+    `args`, add it again with `replace_existing=True`.
+
+    Jobs are not spread over the hosts. While one host runs a job, the others wait to take over: for 2 hours, until the
+    job's next time, or until `shutdown`, whichever comes first. They report an error if by then no host has finished
+    the run or is working on it. A run that is due during another starts when that one ends.
+
+    The trigger must be a `CronTrigger` without `year`, `week`, `jitter` or a day such as `2nd fri`. For other triggers,
+    use `run_on_one_host`.
+
     Raises `ValueError` if Lockstead has no schedule like this trigger, or if another job of this scheduler has the
     same lock name.
     """

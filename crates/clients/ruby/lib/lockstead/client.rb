@@ -5,6 +5,19 @@ module Lockstead
   #
   # All times are in seconds. Any call may raise Refused or Unavailable, and raises ArgumentError for an argument of the
   # wrong kind. Any call may be interrupted, and works in a trap handler.
+  #
+  # An interrupted acquire releases any lock that was granted, unless it has an +owner+: another program with that
+  # owner may be using the lock. An interrupted release goes on in the background, and delays the program's exit by a
+  # few seconds at most.
+  #
+  # Call the client from a thread pool. With a new thread for each call, thousands pile up in an outage, and each lock
+  # then costs more CPU time. At most 16 threads renew a client's locks, and they end with its last lock.
+  #
+  # Results from the API have symbols as keys, and times in milliseconds. The client follows no redirects, ignores
+  # +http_proxy+, and needs OpenSSL only for https.
+  #
+  # The gem notices forks by a hook in <tt>Process._fork</tt>. A call or a watch that a child inherits, as in a fiber,
+  # raises Unavailable within 5 s.
   class Client
     # +endpoints+ are the nodes, as in 'http://10.0.0.1:7401,http://10.0.0.2:7401' or as a list. The default is
     # LOCKSTEAD_ENDPOINTS of the environment, or else 'http://127.0.0.1:7401'. A call gives up +timeout+ seconds after
@@ -55,6 +68,11 @@ module Lockstead
     #              block, call Lock#done or Lock#failed. Not with +keep+, +owner+, +shared+, +limit+ or +also+
     # +zone+:: the IANA time zone of the schedule, by default this host's
     # +at+:: the Time that selects the period, by default now
+    #
+    # With +schedule+ or +keep+, the client waits for a Thread or Async::Task that the block returns, also in an array,
+    # and their exceptions fail the run. A Proc, a Method, a live Fiber or an unfulfilled promise fails it too. An
+    # Enumerator only gives a warning: end the block with +nil+ to avoid that. The run also fails after Thread#kill, a
+    # SystemExit that doesn't come from +exit+, and an +exit+ while a signal is being rescued.
     def lock(name = nil, any_of: nil, ttl: 30, wait: 0, owner: nil, delay: 0, labels: {}, keep: 0,
              shared: false, limit: nil, permits: nil, also: [], schedule: nil, zone: nil, at: nil, &work)
       schedule = Schedule.of(schedule, zone:, at:)
@@ -148,6 +166,9 @@ module Lockstead
 
     # Yields an Event with the holders of a lock, and then one for each change, until you leave the block. Without a
     # block it returns an Enumerator. A watch informs and may lag: only holding the lock, or a fence, protects.
+    #
+    # Leaving the block closes the connection. So do the Enumerator's +first+ and +find+, but +next+ leaves it open
+    # until the program ends.
     #
     # Raises Unavailable if no node serves it within the client's timeout. Once it has begun, it reconnects for ever.
     #

@@ -21,6 +21,9 @@ import org.jspecify.annotations.Nullable;
  * <p>Unlike a local lock, this one can be lost. Then {@link #fence}, a re-entry and the last {@link
  * #unlock} throw {@link NotHolderException}. The methods that take the lock throw {@link
  * UnavailableException} if no node responds in their time, and {@link RefusedException}.
+ *
+ * <p>In an outage, {@code tryLock} throws only after its wait and the client's timeout. Lower that
+ * timeout if a short {@code tryLock} must fail sooner.
  */
 public final class FencedLock implements Lock {
   private final Engine engine;

@@ -132,6 +132,8 @@ public final class LockOptions {
   /**
    * The time zone of the schedule, such as Europe/Berlin or GMT+8. The default is the one that cron
    * uses on this host. If a timer of the JVM starts the job, pass {@code ZoneId.systemDefault()}.
+   *
+   * <p>The client warns if the host's zone and the JVM's give the job different periods.
    */
   public LockOptions zone(ZoneId zone) {
     return with("zone", Zones.nameOf(zone));

@@ -21,6 +21,15 @@ import org.jspecify.annotations.Nullable;
  * within its wait and the client's timeout. Any call may throw {@link RefusedException}. An
  * interrupt ends an acquire and leaves nothing held, except that a grant with an owner stays that
  * owner's.
+ *
+ * <p>The client's threads are daemons. After an {@link OutOfMemoryError}, renewals go on once there
+ * is memory again. If a lock has expired by then, its {@code onLost} runs.
+ *
+ * <p>The client ignores the JVM's proxy settings. With https and without a CA, it tries only the
+ * first IP address of a host name. With a CA it tries the others too, but the node's certificate
+ * must list them. The JVM caches an address for 30 s ({@code networkaddress.cache.ttl}), so the
+ * client may need that much longer to find a node that has moved. A response, or one event of a
+ * watch, may have up to 32 MiB.
  */
 public final class LocksteadClient implements AutoCloseable {
   private final Engine engine;

@@ -23,6 +23,8 @@ import org.springframework.integration.support.locks.LockRegistry;
  * warning if they can't take part. A leader that loses its lock is interrupted, which revokes it at
  * once. In {@code onGranted}, {@code obtain(role)} is the leader's lock, with its fencing token.
  *
+ * <p>The interrupt is cleared before {@code onRevoked} runs.
+ *
  * <p>Make the registry a bean. Then a leader frees its lock at shutdown, before the client is
  * closed.
  */
