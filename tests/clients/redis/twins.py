@@ -2,7 +2,7 @@
 
 Lockstead gets each command first. If it refuses the command, Redis does not run it. So a refusal that has changed
 something shows as a difference in the keys. Errors are compared by their codes. A refusal may end a script under
-`pcall`, or a whole `EXEC`. Apart from that, only these differences are allowed, and docs/redis.md lists each:
+`pcall`, or a whole `EXEC`. Apart from that, only these differences are allowed, as in docs/redis-reference.md:
 
 1. A script that fails changes nothing.
 2. Integer arguments may have a plus sign or leading zeros.
