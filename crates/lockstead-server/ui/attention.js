@@ -17,6 +17,7 @@ import { pauseCause } from "./notes.js";
 import {
   busyCount,
   busyQueues,
+  hasLongWait,
   highest,
   longestWait,
   waiterCount,
@@ -40,16 +41,16 @@ export const FAILED = href("jobs", { state: "failed" });
 export const WAITED_FOR = href("locks", { state: "waiting" });
 
 /**
- * The queues that get a row of their own: the longest waits, and the longest queue.
+ * The queues that get a row of their own. Of those with a long wait, they are the ones with the longest waits, and in
+ * addition the one with the most waiters.
  * @param {Waiting | null} waiting
  */
 export function worstQueues(waiting) {
-  const queues = busyQueues(waiting).filter(({ chain }) => !isCycle(chain));
-  const longest = highest(queues, waiterCount);
-  const first = queues.slice(0, ROWS_MAX);
-  return !longest || first.includes(longest)
-    ? first
-    : [...first.slice(0, -1), longest];
+  const queues = busyQueues(waiting).filter(
+    (queue) => hasLongWait(queue) && !isCycle(queue.chain),
+  );
+  const fullest = highest(queues, waiterCount);
+  return queues.filter((queue, index) => index < ROWS_MAX || queue === fullest);
 }
 
 /**
@@ -104,8 +105,8 @@ function allClear({ jobs, totals, top }, { isCurrent }) {
   // Clients that poll can be stuck without a queue, and the page can't tell them from standbys.
   if (!isQuiet(top)) return null;
   const waits = totals.waiting?.standbys
-    ? "only standbys wait for locks"
-    : "nobody waits for a lock";
+    ? "nobody but standbys has been waiting for over a minute"
+    : "nobody has been waiting for over a minute";
   return totals.cluster
     ? notice(
         "good",

@@ -17,6 +17,9 @@ import {
 
 /** @import { Child, Client, Link, LockDetails, Moment, Waiting } from "./types.js" */
 
+/** A shorter wait is normal in a busy service, so it gets no warning. The overview's all-clear names this time. */
+export const LONG_WAIT_MS = 60_000;
+
 /** The API cuts a chain at this length. */
 const LINKS_MAX = 32;
 const HIDDEN_LOCK = "a lock that your key can't see";
@@ -218,8 +221,9 @@ export function chainNotice({ name, chain, paused }, { ageMs }) {
         : chain[1]?.certain || chain[0].waits_for_paused
           ? "The holder waits too."
           : "A request waits.";
+  const tone = chain[0].waiting_ms >= LONG_WAIT_MS ? "warn" : "";
   return notice(
-    isDeadlocked(chain) ? "bad" : "warn",
+    isDeadlocked(chain) ? "bad" : tone,
     title,
     chainEnd(chain, ageMs),
   );

@@ -17,12 +17,12 @@ import {
   scopeNote,
 } from "./paging.js";
 import {
-  busyCount,
   busyQueues,
   highest,
   longestWait,
   standbyCount,
   toneOf,
+  waitedForTile,
   waiterCount,
 } from "./queues.js";
 import { href, isAt, placeOf } from "./routes.js";
@@ -202,7 +202,6 @@ function summary({ waiting, cluster }, place, moment) {
   const all = { label: "All holds", ...filterBy("") };
   const waitedFor = {
     label: "Waited for",
-    tone: "warn",
     remark:
       waiting &&
       [
@@ -225,7 +224,7 @@ function summary({ waiting, cluster }, place, moment) {
       cluster === undefined
         ? { ...all, value: none(), remark: "not counted for your key" }
         : countTile(all, cluster && cluster.live_records, moment),
-      countTile(waitedFor, waiting && busyCount(waiting), moment),
+      waitedForTile(waitedFor, waiting, moment),
       waiting && longest
         ? {
             label,
@@ -249,7 +248,7 @@ function moreQueues(place, waiting) {
   return h(
     "p",
     { class: "muted links", "data-key": "more" },
-    `Only ${FIRST_MAX} locks with waiters come first.`,
+    `The list begins with ${FIRST_MAX} of the locks that have waiters. The other rows are sorted by name.`,
     h("a", { href: all }, "Show all locks with waiters"),
   );
 }

@@ -5,7 +5,7 @@ import { deadlockCount } from "./chains.js";
 import { byId, h, patch } from "./dom.js";
 import { counted, number } from "./format.js";
 import { poll } from "./poll.js";
-import { busyCount } from "./queues.js";
+import { hasLongWait } from "./queues.js";
 import { hasQuorum } from "./quorum.js";
 import {
   loadCluster,
@@ -71,10 +71,10 @@ async function jobCount() {
 
 async function lockCount() {
   const waiting = await loadWaiting();
-  const count = busyCount(waiting);
+  const count = waiting.locks.filter(hasLongWait).length;
   return (
     ifAny(waiting.possible_deadlocks, "bad", deadlockCount(waiting)) ??
-    ifAny(count, "warn", `${number(count)} waited for`)
+    ifAny(count, "warn", `${number(count)} with a long wait`)
   );
 }
 

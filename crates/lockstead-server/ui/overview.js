@@ -11,7 +11,7 @@ import { h } from "./dom.js";
 import { listLoader, momentOf } from "./listing.js";
 import { listLocks, lockTable } from "./lock-table.js";
 import { emptyPage, scopeNote } from "./paging.js";
-import { busyCount } from "./queues.js";
+import { waitedForTile } from "./queues.js";
 import { href } from "./routes.js";
 import { countTile, tiles } from "./tiles.js";
 import { hottestTile, loadRecent, setbackSection } from "./top.js";
@@ -77,14 +77,14 @@ function summary({ jobs, totals, top }, moment) {
     /** @type {string} */ href,
     /** @type {number | undefined} */ count,
   ) => countTile({ label, tone, href }, count ?? null, moment);
-  const waitedFor = totals.waiting ? busyCount(totals.waiting) : undefined;
+  const waitedFor = { label: "Locks waited for", href: WAITED_FOR };
   const unhealthy = totals.cluster
     ? unhealthyMembers(totals.cluster).length
     : undefined;
   return tiles([
     tile("Overdue jobs", "bad", OVERDUE, jobs?.counts.overdue),
     tile("Failed jobs", "bad", FAILED, jobs?.counts.failed),
-    tile("Locks waited for", "warn", WAITED_FOR, waitedFor),
+    waitedForTile(waitedFor, totals.waiting, moment),
     totals.cluster === undefined
       ? null
       : tile("Unhealthy nodes", "bad", href("cluster"), unhealthy),

@@ -1,9 +1,12 @@
-// The queues of locks. A standby waits to take over, which is normal, so it never counts as trouble.
+// The queues of locks. Only a deadlock or a long wait counts as trouble. A standby waits to take over, which is normal
+// however long it takes.
 
-import { isCycle } from "./chains.js";
+import { isCycle, LONG_WAIT_MS } from "./chains.js";
 import { counted, duration } from "./format.js";
 import { momentOf } from "./listing.js";
+import { countTile } from "./tiles.js";
 
+/** @import { Tile } from "./tiles.js" */
 /** @import { Moment, Queue, Waiting } from "./types.js" */
 
 /**
@@ -36,7 +39,28 @@ export function busyCount(waiting) {
 /** @param {Queue} queue */
 export function toneOf(queue) {
   if (isCycle(queue.chain)) return "bad";
-  return waiterCount(queue) > 0 ? "warn" : "";
+  return hasLongWait(queue) ? "warn" : "";
+}
+
+/**
+ * Whether a waiter other than a standby has waited long for this lock.
+ * @param {Queue} queue
+ */
+export function hasLongWait(queue) {
+  return waiterCount(queue) > 0 && queue.longest_wait_ms >= LONG_WAIT_MS;
+}
+
+/**
+ * The tile that counts the locks with waiters. It has a colour only if one of them is in trouble.
+ * @param {Tile} figure
+ * @param {Waiting | null} waiting
+ * @param {Moment} moment
+ * @returns {Tile}
+ */
+export function waitedForTile(figure, waiting, moment) {
+  const count = waiting && busyCount(waiting);
+  const tile = countTile({ ...figure, tone: "warn" }, count, moment);
+  return waiting?.locks.some(toneOf) ? tile : { ...tile, tone: "" };
 }
 
 /** @param {Queue | Waiting} queue */

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
@@ -16,6 +17,11 @@ const run = promisify(execFile);
 
 // The test runner ends a file that takes too long with this signal. An exit also ends the nodes.
 process.on("SIGTERM", () => process.exit(1));
+
+/** The fields of an acquire that continues an earlier wait. They spare a test from waiting that long. */
+export function waitedFor(seconds) {
+  return { queued_ms: seconds * 1000, request_id: randomUUID() };
+}
 
 export class Cluster {
   #child = spawn(python, words, { stdio: ["pipe", "pipe", "inherit"] });

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { launchBrowser, newContext, signIn } from "./browser.mjs";
-import { Cluster } from "./cluster.mjs";
+import { Cluster, waitedFor } from "./cluster.mjs";
 
 const LOOKS = {
   light: { viewport: { width: 1280, height: 720 } },
@@ -194,7 +194,10 @@ async function fillLocks() {
     }),
   );
   for (const user of ["mei", "ann"])
-    cluster.wait("deploy/production", by("ci-4", "deploy.sh", { user }));
+    cluster.wait("deploy/production", {
+      ...by("ci-4", "deploy.sh", { user }),
+      ...waitedFor(90),
+    });
   await cluster.acquire("leader/scheduler", {
     ttl_ms: 120_000,
     owner: "scheduler-7d9f",

@@ -5,7 +5,7 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { launchBrowser, newContext } from "./browser.mjs";
-import { Cluster } from "./cluster.mjs";
+import { Cluster, waitedFor } from "./cluster.mjs";
 import {
   assertAccessible,
   button,
@@ -80,8 +80,10 @@ async function fill() {
 
   await cluster.acquire("warehouse/Stock", by("web-9"));
   const { fence } = await cluster.acquire("warehouse/Order", by("web-4"));
-  cluster.wait("warehouse/Stock", { holds: fence, ...by("web-4") });
-  for (const id of range(20)) cluster.wait("warehouse/Order", by(`shop-${id}`));
+  const stuck = (host) => ({ ...by(host), ...waitedFor(60) });
+  cluster.wait("warehouse/Stock", { holds: fence, ...stuck("web-4") });
+  for (const id of range(20))
+    cluster.wait("warehouse/Order", stuck(`shop-${id}`));
 }
 
 /** A deadlock and an overdue job take some seconds to count. A test that runs alone needs them from its start. */

@@ -5,8 +5,17 @@ import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { launchBrowser, newContext } from "./browser.mjs";
-import { Cluster } from "./cluster.mjs";
-import { assertAccessible, go, link, row, says, withTab } from "./tab.mjs";
+import { Cluster, waitedFor } from "./cluster.mjs";
+import {
+  assertAccessible,
+  go,
+  link,
+  names,
+  row,
+  says,
+  tile,
+  withTab,
+} from "./tab.mjs";
 
 let browser;
 let context;
@@ -36,7 +45,50 @@ async function chain(name, next, mark = "") {
   cluster.wait(name, { holds: "none", ...by("shop") });
 }
 
-// This comes first, because it needs a cluster without waiters.
+/** Runs `use` with the overview of a new node. Each of `queues` is a lock's name, its wait in seconds, and its waiters. */
+async function withQueues(t, queues, use) {
+  const node = await Cluster.start({ nodes: 1 });
+  t.after(() => node.stop());
+  for (const [name, seconds, count = 1] of queues) {
+    await node.acquire(name);
+    for (let sent = 0; sent < count; sent += 1)
+      node.wait(name, waitedFor(seconds));
+    const get = () => node.call(`/v1/locks/get?name=${name}`);
+    while ((await get()).waiters.length < count) await sleep(10);
+  }
+  await withTab(context, `${node.url()}/ui`, use);
+}
+
+test("a short wait needs no attention", (t) =>
+  withQueues(t, [["busy", 0, 5]], async (page) => {
+    const warnings = page.locator(".warn, .bad");
+    await tile(page, "Locks waited for", 1).waitFor();
+    assert.equal(await warnings.count(), 0);
+    await says(page, "Nothing needs attention");
+    await link(page, "Locks").click();
+    await tile(page, "Waited for", 1).waitFor();
+    assert.equal(await warnings.count(), 0);
+  }));
+
+test("a long queue does not take the row of a longer wait", (t) => {
+  const queues = [
+    ["a", 300],
+    ["b", 200],
+    ["c", 93],
+    ["d", 80],
+    ["full", 61, 3],
+    ["busy", 0, 5],
+  ];
+  return withQueues(t, queues, async (page) => {
+    await link(page, "All 6 locks with waiters").waitFor();
+    assert.deepEqual(await names(page, "Trouble"), ["a", "b", "c", "full"]);
+    assert.equal(await page.locator(".tile.warn").count(), 1);
+    await link(page, "Locks (5 with a long wait)").click();
+    await says(page, "The list begins with 5 of the locks that have waiters");
+  });
+});
+
+// This is the first test of the shared cluster, because it needs one without waiters.
 test("refusals and expiries raise no alarm, and end the claim that all is well", async () => {
   for (const id of [17, 18])
     await cluster.acquire(`mail/user-${id}`, { ttl_ms: 100 });
