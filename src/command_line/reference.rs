@@ -43,7 +43,8 @@ fn the_command_line_page_has_every_command_and_option() {
     let general = after_help("lockstead", &program, &mut exit_codes);
     let common = Common { shared: shared_rows(&program, &connection), connection };
     let [connection, shared] = [&common.connection, &common.shared].map(|rows| table(rows));
-    let mut page = format!("{general}\n## Connection options\n{connection}\n## Common options\n{shared}");
+    let file_locks = file_endpoints(&program, &common.connection[0]);
+    let mut page = format!("{general}\n## Connection options\n{connection}{file_locks}\n## Common options\n{shared}");
     for (purpose, names) in COMMANDS {
         writeln!(page, "\n## {purpose}").unwrap();
         for name in names {
@@ -53,13 +54,31 @@ fn the_command_line_page_has_every_command_and_option() {
     check_page("docs/cli.md", &page);
 }
 
+/// A paragraph on the commands whose `--endpoints` can also be a directory, so that the option needs only one row.
+fn file_endpoints(program: &Command, usual_row: &str) -> String {
+    let mut commands_by_help = BTreeMap::<String, Vec<String>>::new();
+    for command in program.get_subcommands().filter(|command| !command.is_hide_set()) {
+        let option = command.get_arguments().find(|option| option.get_long() == Some("endpoints"));
+        let help = option.and_then(Arg::get_help).map(ToString::to_string).unwrap_or_default();
+        let added: Vec<_> = help.split(". ").filter(|sentence| !usual_row.contains(sentence)).collect();
+        if !added.is_empty() {
+            commands_by_help.entry(added.join(". ")).or_default().push(format!("`{}`", command.get_name()));
+        }
+    }
+    let mut text = String::new();
+    for (help, commands) in commands_by_help {
+        writeln!(text, "\nSome commands ({}) accept more in `--endpoints`. {help}.", commands.join(", ")).unwrap();
+    }
+    text
+}
+
 /// The rows of the options that several commands have. Of different rows for one option, it has the most frequent.
 fn shared_rows(program: &Command, connection: &[String]) -> Vec<String> {
     let (mut counts, mut commands) = (BTreeMap::<String, usize>::new(), vec![program]);
     while let Some(command) = commands.pop() {
         commands.extend(command.get_subcommands().filter(|it| !it.is_hide_set() && it.get_name() != "serve"));
         let is_optional = |row: &String| row.starts_with("| `--") && !row.contains("| required |");
-        for row in rows(command).into_iter().filter(|row| is_optional(row) && !connection.contains(row)) {
+        for row in rows(command).into_iter().filter(|row| is_optional(row) && !has_option(connection, row)) {
             *counts.entry(row).or_default() += 1;
         }
     }
@@ -67,6 +86,11 @@ fn shared_rows(program: &Command, connection: &[String]) -> Vec<String> {
     shared.sort_by_key(|(row, count)| (option_in(row).to_owned(), Reverse(*count)));
     shared.dedup_by(|later, first| option_in(&later.0) == option_in(&first.0));
     shared.into_iter().map(|(row, _)| row).collect()
+}
+
+/// Whether one of `rows` is about the same option as `row`, perhaps in other words.
+fn has_option(rows: &[String], row: &str) -> bool {
+    rows.iter().any(|other| option_in(other) == option_in(row))
 }
 
 /// The option that a row is about, without its value.
@@ -100,16 +124,17 @@ fn describe(page: &mut String, parent: &str, command: &Command, common: &Common,
     }
     let mut links = Vec::new();
     if common.connection[1..].iter().all(|option| options.contains(option)) {
-        links.push("the [connection options](#connection-options)".to_owned());
-        options.retain(|option| !common.connection.contains(option));
+        links.push("[connection options](#connection-options)".to_owned());
+        options.retain(|option| !has_option(&common.connection, option));
     }
-    let shared = options.extract_if(.., |row| common.shared.contains(row));
-    let shared: Vec<_> = shared.map(|row| format!("`{}`", option_in(&row))).collect();
-    links.extend((!shared.is_empty()).then(|| format!("the [common options](#common-options) {}", shared.join(", "))));
-    if !links.is_empty() {
-        writeln!(page, "\nThis command takes {}.", links.join(", and ")).unwrap();
+    for row in options.extract_if(.., |row| common.shared.contains(row)) {
+        links.push(format!("[`{}`](#common-options)", option_in(&row)));
     }
     page.push_str(&table(&options));
+    if !links.is_empty() {
+        let label = if options.is_empty() { "Options" } else { "Further options" };
+        writeln!(page, "\n{label}: {}.", links.join(", ")).unwrap();
+    }
     page.push_str(&after_help(&name, command, exit_codes));
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
         describe(page, &name, subcommand, common, exit_codes);
