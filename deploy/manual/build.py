@@ -36,6 +36,8 @@ def main(version: str, site: str) -> None:
         for page in listed | {CONTENTS}:
             copy_page(page, source)
         (source / "SUMMARY.md").write_text(sidebar())
+        with Path(book, "book.toml").open("a") as settings:
+            settings.write(search_exclusions())
         variables = os.environ | {"MDBOOK_BOOK__TITLE": f"Lockstead {version}", "MDBOOK_LOG": "warn"}
         built = subprocess.run(["mdbook", "build", book], env=variables, capture_output=True, text=True, check=False)
         # mdBook only warns about text that it takes for an HTML tag, such as <name>, although a browser hides that text.
@@ -51,6 +53,14 @@ def sidebar() -> str:
         return f"[{link['text']}]({target_of(link, CONTENTS).relative_to(ROOT)})"
 
     return re.sub(LINK, from_root, CONTENTS.read_text() + "\n---\n\n[All pages](SUMMARY.md)\n")
+
+
+def search_exclusions() -> str:
+    """The settings that keep the contents and their last part, the internals, out of the search."""
+    internals = CONTENTS.read_text().partition("\n# Internals\n")[2]
+    pages = [CONTENTS, *(target_of(link, CONTENTS) for link in re.finditer(LINK, internals))]
+    lines = (f'"{page.relative_to(ROOT)}".enable = false\n' for page in pages)
+    return "\n[output.html.search.chapter]\n" + "".join(lines)
 
 
 def copy_page(page: Path, source: Path) -> None:

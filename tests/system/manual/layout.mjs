@@ -10,12 +10,12 @@ const viewport = { width: Number(width), height: 800 };
 const context = await newContext(browser, { viewport, offline: true });
 const page = await context.newPage();
 
-const tables = page.locator(".table-wrapper");
-const diagrams = page.locator("code.language-text", { hasText: "──" });
+const tablesAndImages = page.locator("main :is(.table-wrapper, p:has(img))");
+const diagrams = page.locator("pre code", { hasText: /[─│]/ });
 const cutOff = [];
 for (const url of urls) {
   await page.goto(url);
-  const starts = await tables
+  const starts = await tablesAndImages
     .or(diagrams)
     .evaluateAll((boxes) =>
       boxes

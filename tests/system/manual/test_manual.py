@@ -60,10 +60,22 @@ def test_search_works_without_a_network(site: Path, width_px: int) -> None:
 
 
 @pytest.mark.needs(*BROWSER)
+def test_the_usual_searches_find_the_right_section_first(site: Path) -> None:
+    run("node", Path(__file__).with_name("first_results.mjs"), site.as_uri())
+
+
+def test_the_search_leaves_out_the_internals(site: Path) -> None:
+    [index] = site.glob("searchindex*.js")
+    pages = set(re.findall(r'"docs/([\w/-]+)\.html#', index.read_text()))
+    assert {"tutorial", "operations", "api", "performance", "how-it-is-tested"} <= pages
+    assert not {"architecture", "testing", "benchmarks", "adr/0001-openraft", "SUMMARY"} & pages
+
+
+@pytest.mark.needs(*BROWSER)
 @pytest.mark.parametrize("width_px", [1280, 375], ids=["desktop", "phone"])
 def test_no_table_or_diagram_is_cut_off(site: Path, width_px: int) -> None:
-    # Loading every page would take long. These have the diagram that users see, and the widest tables.
-    pages = (site / f"docs/{name}.html" for name in ("guarantees", "clients", "cli", "configuration"))
+    pages = [page for page in sorted(site.rglob("*.html")) if re.search("<table|<img|[─│]", page.read_text())]
+    assert pages
     run("node", Path(__file__).with_name("layout.mjs"), width_px, *(page.as_uri() for page in pages))
 
 
