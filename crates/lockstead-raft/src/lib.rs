@@ -1,6 +1,7 @@
 //! Consensus under the lock table: the only crate that names openraft or sled.
 //!
 //! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
+//! Its log targets stay too, so each file that logs names its target in a constant.
 
 mod archive;
 mod bugs;

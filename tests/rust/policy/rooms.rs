@@ -172,3 +172,13 @@ fn each_log_line_of_the_client_names_its_target() {
         assert_eq!(text.matches("tracing::").count(), text.matches("target: \"lockstead_client::").count(), "{name}");
     }
 }
+
+/// Operators filter by the targets too, with `--log-level`.
+#[test]
+fn each_log_line_of_a_replica_names_its_target() {
+    for (name, text) in files(RAFT) {
+        for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
+            assert!(text.split(level).skip(1).all(|rest| rest.trim_start().starts_with("target: ")), "{name}");
+        }
+    }
+}

@@ -20,7 +20,6 @@ use lockstead_core::history::History;
 use lockstead_core::{ClusterId, NodeId};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{debug, warn};
 
 use crate::feed::{HistoryView, Recorded};
 use crate::host::Host;
@@ -28,6 +27,8 @@ use crate::identity::Identity;
 use crate::node::Node;
 use crate::peer::{PeerAnswer, PeerCall};
 use crate::types::Member;
+
+const LOG: &str = "lockstead_raft::archive";
 
 /// The shortest time between two saves.
 const SAVE_PAUSE_MIN: Duration = Duration::from_secs(10);
@@ -87,7 +88,7 @@ pub(crate) async fn load(host: &Host, identity: &Identity, bytes_max: u64) -> Re
     };
     let loaded = host.unblock(read).await.map_err(|error| error.to_string()).flatten().unwrap_or_else(|why| {
         let path = identity.history_file();
-        warn!("the saved history is dropped, because {} can't be read: {why}", path.display());
+        tracing::warn!(target: LOG, "the saved history is dropped, because {} can't be read: {why}", path.display());
         None
     });
     loaded.unwrap_or_else(|| Recorded { history: empty(), upto: None, has_gap: true })
@@ -122,7 +123,10 @@ impl Archive {
     fn warn_unless_saved(&self, saved: io::Result<usize>) {
         if let Err(error) = saved {
             let path = self.node.identity.history_file();
-            warn!("the history can't be saved to {}, so a restart may lose some of it: {error}", path.display());
+            tracing::warn!(
+                target: LOG,
+                "the history can't be saved to {}, so a restart may lose some of it: {error}", path.display()
+            );
         }
     }
 
@@ -185,7 +189,7 @@ impl Archive {
                 match self.take_history_of((*id, member), cluster, gap, is_last).await {
                     Ok(()) => drop(answered.insert(*id)),
                     Err(why) => {
-                        debug!(node_id = id, why, "no history from a member");
+                        tracing::debug!(target: LOG, node_id = id, why, "no history from a member");
                         pause = GAP_PAUSE_MAX.min(pause * 2);
                     }
                 }

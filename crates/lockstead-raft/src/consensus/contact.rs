@@ -23,6 +23,8 @@ use crate::host::{Beat, millis};
 use crate::peer::{Dialer, lock};
 use crate::types::Member;
 
+const LOG: &str = "lockstead_raft::consensus::contact";
+
 /// The interval between two probes of a member.
 const PROBE_AGAIN: Duration = Beat::CALM;
 /// `vitals` opens a connection to each member every second. This allows for its delays.
@@ -170,7 +172,7 @@ impl Contacts {
                 error.map_or_else(|| format!("({address})"), |error| format!("({address}): {error}"))
             };
             for line in losses.new_lines(me, &voters, &contacts, details) {
-                tracing::warn!("{line}");
+                tracing::warn!(target: LOG, "{line}");
             }
             beat.next(PROBE_AGAIN).await;
         }

@@ -36,6 +36,8 @@ use crate::metrics::Recent;
 use crate::peer::Dialer;
 use crate::types::{CommittedLeaderId, LogId, TypeConfig, Vote};
 
+const LOG: &str = "lockstead_raft::consensus::election";
+
 /// No node has this id.
 const NOBODY: NodeId = 0;
 /// The interval at which a node without a leader checks whether it is its turn to campaign.
@@ -158,7 +160,7 @@ impl Elections {
                 needed_at = Instant::now() + self.timing.stand_back();
             }
             if Instant::now() >= explain_at && voters > 0 {
-                tracing::warn!("no leader is elected (term {}): {}", vote.leader_id.term, self.reason());
+                tracing::warn!(target: LOG, "no leader is elected (term {}): {}", vote.leader_id.term, self.reason());
                 explain_at = Instant::now() + EXPLAIN_AGAIN;
             }
             sleep(LOOK_AGAIN).await;

@@ -31,6 +31,8 @@ use crate::peer::{DialError, Dialer, PeerVerdict, RefusedWhy};
 use crate::store::StateMachine;
 use crate::types::Member;
 
+const LOG: &str = "lockstead_raft::consensus::may_vote";
+
 /// The pause before the voters are asked again, while none has accepted this start.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 /// The pause before they are asked again, while one refuses this node or no leader is heard.
@@ -195,7 +197,7 @@ impl MayVote {
                 let mut verdicts = self.verdicts();
                 verdicts.accepted_by.remove(&by);
                 if verdicts.refused_by.insert(by, text.to_owned()).is_none() {
-                    tracing::error!(by, text, "this node does not vote: a voter refuses its identity");
+                    tracing::error!(target: LOG, by, text, "this node does not vote: a voter refuses its identity");
                 }
             }
             PeerVerdict::Refused(
@@ -207,7 +209,7 @@ impl MayVote {
                 text,
             ) => {
                 if self.verdicts().complaints.should_log(by, why, Instant::now()) {
-                    tracing::warn!(by, ?why, text, "a peer refused this node's connection");
+                    tracing::warn!(target: LOG, by, ?why, text, "a peer refused this node's connection");
                 }
             }
         }
@@ -304,7 +306,7 @@ impl MayVoteTask {
         let verdicts = join_all(others.iter().map(|(id, member)| self.ask_one(*id, member))).await;
         for (id, asked) in others.keys().zip(&verdicts) {
             if let Err(why) = asked {
-                tracing::debug!(node = id, %why, "a voter could not be asked about this node's identity");
+                tracing::debug!(target: LOG, node = id, %why, "a voter could not be asked about this node's identity");
             }
         }
         // If nobody has answered, this host's network may not be up yet. That says nothing about the voters.
@@ -340,7 +342,7 @@ impl MayVoteTask {
         }
         let votes = judged == VoteRight::Accepted;
         if self.may_vote.0.votes.swap(votes, Ordering::SeqCst) != votes {
-            tracing::debug!(votes, ?judged, "whether this node may vote");
+            tracing::debug!(target: LOG, votes, ?judged, "whether this node may vote");
         }
         // Only a sole voter uses openraft's random timer. Among several voters, it would disturb the order in which
         // `Elections` campaigns, and split votes.

@@ -25,6 +25,8 @@ use crate::node::Node;
 use crate::requests::Requests;
 use crate::vitals::VitalsPoll;
 
+const LOG: &str = "lockstead_raft::health";
+
 const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct Health {
@@ -86,7 +88,7 @@ impl Health {
             // Node 0 is no real leader: a cluster's first snapshot is installed in its name.
             if let Some((id, term)) = now_leading.filter(|(id, _)| *id != 0 && now_leading != leader) {
                 if id != self.node.id() {
-                    tracing::info!("{} is the leader now (term {term})", self.node.named(id));
+                    tracing::info!(target: LOG, "{} is the leader now (term {term})", self.node.named(id));
                 }
                 leader = now_leading;
                 self.node.metrics.leader_changes.inc();

@@ -17,6 +17,8 @@ use crate::host::Beat;
 use crate::store::Machine;
 use crate::vitals::{Trouble, Unanswered, Verdict};
 
+const LOG: &str = "lockstead_raft::health::self_check";
+
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The longest pause before a node gives way again.
 const PAUSE_MAX: Duration = Duration::from_mins(1);
@@ -76,7 +78,10 @@ impl Health {
             if is_due && self.has_to_give_way(&verdict) {
                 if !self.can_be_replaced(&verdict).await {
                     if stayed_at.replace(Instant::now()).is_none_or(|at| at.elapsed() >= PAUSE_MAX) {
-                        tracing::warn!("this node stays the leader, because the others can't elect one now");
+                        tracing::warn!(
+                            target: LOG,
+                            "this node stays the leader, because the others can't elect one now"
+                        );
                     }
                 } else if self.give_way().await {
                     back_off.begin(limit);
@@ -128,7 +133,7 @@ impl Health {
         // The entry may have committed meanwhile.
         let verdict = self.vitals.verdict();
         let Some(trouble) = self.own_trouble(&verdict).filter(|_| self.has_to_give_way(&verdict)) else { return false };
-        tracing::warn!("this node gives up leadership, because {trouble}");
+        tracing::warn!(target: LOG, "this node gives up leadership, because {trouble}");
         self.node.stand_back.set(true);
         // If the disk hangs, openraft never answers. But it sends no more heartbeats either.
         let _resigned = timeout(time_max, resign(raft, term.number())).await;
@@ -141,7 +146,7 @@ fn log_change(logged: &mut Option<&'static str>, trouble: Option<&Trouble>) {
     let reason = trouble.map(Trouble::reason);
     if std::mem::replace(logged, reason) != reason {
         let health = trouble.map_or_else(|| "healthy again".to_owned(), |trouble| format!("not healthy: {trouble}"));
-        tracing::warn!("this node is {health}");
+        tracing::warn!(target: LOG, "this node is {health}");
     }
 }
 

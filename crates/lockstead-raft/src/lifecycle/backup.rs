@@ -17,6 +17,8 @@ use crate::error::SubmitError;
 use crate::node::Node;
 use crate::types::{Member, StoredMembership};
 
+const LOG: &str = "lockstead_raft::lifecycle::backup";
+
 const MAGIC: [u8; 8] = *b"LOCKSTED";
 const VERSION: u8 = Level::NEWEST.0;
 const CRC_AT: usize = 9;
@@ -135,7 +137,10 @@ impl Backup {
         self.residue.level = self.residue.level.min(level_max.max(needed));
         self.residue.jobs.lower_to(self.residue.level);
         if self.residue.level < Level::FOUR && std::mem::take(&mut self.residue.notes) != Notes::default() {
-            tracing::warn!("a backup lacks the paused locks and sequence numbers: upgrade the program that saves it");
+            tracing::warn!(
+                target: LOG,
+                "a backup lacks the paused locks and sequence numbers: upgrade the program that saves it"
+            );
         }
         self
     }

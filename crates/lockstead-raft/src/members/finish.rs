@@ -11,6 +11,8 @@ use super::change::CHANGE_TIME_MAX;
 use super::plan::Plan;
 use crate::consensus::voters_in_force;
 
+const LOG: &str = "lockstead_raft::members::finish";
+
 /// The pause before the next attempt to finish a joint membership.
 const FINISH_AGAIN: Duration = Duration::from_millis(500);
 
@@ -50,7 +52,10 @@ impl Members {
         if self.check_leadership(ends).await.is_ok()
             && let Err(answer) = self.in_turn_with(ends, || Ok(None)).await
         {
-            tracing::info!(?answer, "a change of the members that the last leader had begun is left for later");
+            tracing::info!(
+                target: LOG,
+                ?answer, "a change of the members that the last leader had begun is left for later"
+            );
         }
     }
 }

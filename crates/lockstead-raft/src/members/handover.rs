@@ -14,6 +14,8 @@ use crate::consensus::{Voters, answering, coming_voters, member};
 use crate::peer::{Fitness, PeerAnswer, PeerCall};
 use crate::types::LogId;
 
+const LOG: &str = "lockstead_raft::members::handover";
+
 /// The longest wait for a successor to lead. It covers the transfer message and an election.
 const SUCCESSION_TIME_MAX: Duration = Duration::from_secs(3);
 
@@ -29,7 +31,7 @@ impl Members {
             Ok(PeerAnswer::Refused(MemberRefusal::WouldLoseQuorum(why))) => why,
             _ => "it took too long".to_owned(),
         };
-        tracing::info!("stopping without handing over leadership: {why}");
+        tracing::info!(target: LOG, "stopping without handing over leadership: {why}");
     }
 
     /// Hands leadership to `to`, or else to the best successor. Returns [`PeerAnswer::HandedOver`] once another node
@@ -99,7 +101,7 @@ impl Members {
         match self.node.links.ask(node_id, &member, PeerCall::Fitness, self.answer_time_max(), pending()).await {
             Ok(PeerAnswer::Fitness(fitness)) => Some(fitness),
             other => {
-                tracing::debug!(node_id, ?other, "no answer about its fitness");
+                tracing::debug!(target: LOG, node_id, ?other, "no answer about its fitness");
                 None
             }
         }
@@ -133,7 +135,7 @@ impl Members {
         if Instant::now() >= ends {
             return Err(PeerAnswer::NoQuorum);
         }
-        tracing::info!("handing leadership to {}", self.node.named(successor));
+        tracing::info!(target: LOG, "handing leadership to {}", self.node.named(successor));
         raft.trigger().transfer_leader(successor).await.map_err(|_| PeerAnswer::NoQuorum)
     }
 

@@ -21,6 +21,8 @@ use crate::consensus::{Term, member, voters_in_force};
 use crate::host::millis;
 use crate::node::Leader;
 
+const LOG: &str = "lockstead_raft::members::preference";
+
 const LOOK_EVERY: Duration = Duration::from_millis(600);
 const PROBATION_MAX: Duration = Duration::from_hours(1);
 /// Earlier handovers are forgotten once a preferred voter has led for this long.
@@ -73,6 +75,7 @@ impl Members {
                 healthy_since.entry(candidate).or_insert_with(|| {
                     let (name, length) = (self.node.named(candidate.id), in_words(millis(length)));
                     tracing::info!(
+                        target: LOG,
                         "{name} has a higher --leader-priority, and will lead if it is healthy for {length}"
                     );
                     Instant::now()
@@ -86,7 +89,7 @@ impl Members {
                 probation.handovers += 1;
                 healthy_since.clear();
                 let answer = self.hand_over_to(Some(best.id), Instant::now() + CHANGE_TIME_MAX).await;
-                tracing::debug!(?answer, "the handover to a preferred voter has ended");
+                tracing::debug!(target: LOG, ?answer, "the handover to a preferred voter has ended");
             }
         }
     }

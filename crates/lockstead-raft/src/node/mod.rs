@@ -29,6 +29,8 @@ use crate::peer::{Advertised, CallLinks, Dialer, NodeCard};
 use crate::store::{LogStore, StateMachine};
 use crate::types::{Member, Membership};
 
+const LOG: &str = "lockstead_raft::node";
+
 pub(crate) struct Node {
     pub(crate) host: Host,
     pub(crate) config: ReplicaConfig,
@@ -183,7 +185,7 @@ impl Node {
         self.draining.cancel();
         self.stopping.cancel();
         if let Err(why) = self.raft.try_shutdown().await {
-            tracing::warn!(%why, "openraft did not stop cleanly");
+            tracing::warn!(target: LOG, %why, "openraft did not stop cleanly");
         }
         self.machine.lock().feed.end_lock_log();
         self.tasks.close();

@@ -22,6 +22,8 @@ use super::frame::{Connection, FrameReader, FrameWriter, append_frame, malformed
 use super::{PeerAnswer, PeerCall, lock};
 use crate::host::millis;
 
+const LOG: &str = "lockstead_raft::peer::call_client";
+
 /// The reason why a call has no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum LinkError {
@@ -94,7 +96,7 @@ impl CallClient {
         let closing = Closing(Arc::clone(&client));
         let running = async move {
             let ended = closing.0.run(connection, timing).await;
-            tracing::debug!(?ended, "a link for calls ended");
+            tracing::debug!(target: LOG, ?ended, "a link for calls ended");
         };
         (client, running)
     }

@@ -30,6 +30,8 @@ use crate::store::{check_entries, check_snapshot, entry_bytes};
 use crate::tls::Tls;
 use crate::types::{Snapshot, TypeConfig, Vote};
 
+const LOG: &str = "lockstead_raft::peer::server";
+
 /// A Raft connection on which nothing came for so long is closed: its dialer may be gone without a sign, and dials anew
 /// when it needs to.
 const RAFT_SILENCE_MAX: Duration = Duration::from_mins(10);
@@ -115,7 +117,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
         let mut strangers = VecDeque::new();
         let mut said: Option<Instant> = None;
         if let Ok(address) = listener.address() {
-            tracing::info!("listening for other nodes on {address}");
+            tracing::info!(target: LOG, "listening for other nodes on {address}");
         }
         loop {
             match listener.next().await {
@@ -133,7 +135,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
                 Err(error) => {
                     if said.is_none_or(|said| said.elapsed() >= SAY_AGAIN) {
                         said = Some(Instant::now());
-                        tracing::warn!(%error, "peers cannot be accepted; trying again until it works");
+                        tracing::warn!(target: LOG, %error, "peers cannot be accepted; trying again until it works");
                     }
                     sleep(ACCEPT_BACKOFF).await;
                 }
@@ -145,7 +147,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
         let (server, stop) = (self.clone(), self.stop.clone());
         self.tracker.spawn(async move {
             if let Some(Err(error)) = stop.run_until_cancelled(server.serve(stream, room, gives_way)).await {
-                tracing::debug!(%error, "a peer connection ended");
+                tracing::debug!(target: LOG, %error, "a peer connection ended");
             }
         });
     }
@@ -203,7 +205,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
                 Ok(Some((hello, peer)))
             }
             HelloAnswer::Refused { why, text } => {
-                tracing::debug!(from = hello.from.node_id, ?why, text, "a peer was refused");
+                tracing::debug!(target: LOG, from = hello.from.node_id, ?why, text, "a peer was refused");
                 Ok(None)
             }
         }
@@ -223,7 +225,7 @@ impl<P: PeerService, R: RaftPort> PeerServer<P, R> {
                 }
                 Err(why) => {
                     if !std::mem::replace(&mut was_said, true) {
-                        tracing::error!(from, why, "refused a Raft call from another node");
+                        tracing::error!(target: LOG, from, why, "refused a Raft call from another node");
                     }
                     Err(why)
                 }
