@@ -10,12 +10,12 @@ pub use lockstead_api::{
 use lockstead_core::events::Ring;
 use lockstead_core::{HolderView, LockKey, LockView};
 
+use crate::admin::lifecycle::RestoreError;
 use crate::error::SubmitError;
-use crate::feed::Feed;
 use crate::host::SystemClock;
-use crate::lifecycle::RestoreError;
+use crate::locks::requests::{Reply, Undelivered};
 use crate::replica::Replica;
-use crate::requests::{Reply, Undelivered};
+use crate::storage::feed::Feed;
 
 /// Why [`Replica::bootstrap`] failed.
 #[derive(Debug, thiserror::Error)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use lockstead_core::NodeId;
 
-use crate::tls::Tls;
+use crate::transport::tls::Tls;
 
 /// The default of [`ReplicaConfig::leader_priority`]. It is above zero, so that one node can be put behind the others.
 pub const LEADER_PRIORITY_DEFAULT: u64 = 1;

@@ -7,32 +7,32 @@ use crate::policy::{code_lines, read, root, sources};
 const RAFT: &str = "crates/lockstead-raft/src";
 const CLIENT: &str = "crates/lockstead-client/src";
 
-/// The folders and loose files, from the bottom up. Each names only those before it.
-const ROOMS: [&str; 24] = [
+/// The loose files, the rooms and their parts, from the bottom up. Each names only those before it.
+const ROOMS: &[&str] = &[
     "types",
     "error",
     "metrics",
     "host",
-    "tls",
+    "storage/identity",
+    "storage/feed",
+    "storage/store",
+    "transport/tls",
+    "transport/peer",
     "config",
-    "identity",
-    "feed",
-    "store",
-    "peer",
-    "consensus",
-    "node",
-    "vitals",
-    "leader",
-    "requests",
-    "members",
-    "snapshots",
-    "scripts",
-    "archive",
-    "lifecycle",
-    "health",
-    "bugs",
+    "cluster/consensus",
+    "cluster/node",
+    "cluster/vitals",
+    "locks/leader",
+    "locks/requests",
+    "locks/scripts",
+    "admin/members",
+    "admin/snapshots",
+    "admin/archive",
+    "admin/lifecycle",
+    "replica/health",
+    "replica/bugs",
     "replica",
-    "sim",
+    "replica/sim",
 ];
 
 /// The same for the client.
@@ -74,61 +74,77 @@ const PAST_THE_HOST: &[&str] = &[
 const EXEMPT: [(&str, &[&str]); 11] = [
     // These are the real host.
     ("host/", &[]),
-    ("store/disk/", &[]),
-    ("store/mod.rs", &["DiskLog"]),
+    ("storage/store/disk/", &[]),
+    ("storage/store/mod.rs", &["DiskLog"]),
     // This starts the replicas of tests on the real host.
-    ("sim/probe.rs", &["Host::real", "Tcp", "tokio::net"]),
+    ("replica/sim/probe.rs", &["Host::real", "Tcp", "tokio::net"]),
     // Certificates come from real files, and expire by the real clock. A replica without TLS runs none of this.
-    ("tls/", &[]),
+    ("transport/tls/", &[]),
     // These run while no replica does.
-    ("identity/migrate.rs", &[]),
-    ("identity/offline.rs", &[]),
-    ("lifecycle/recover.rs", &["local_files", "Host::real"]),
+    ("storage/identity/migrate.rs", &[]),
+    ("storage/identity/offline.rs", &[]),
+    ("admin/lifecycle/recover.rs", &["local_files", "Host::real"]),
     ("compat.rs", &["SystemClock"]),
     // `Replica::open` chooses the real host, and reads the planted bug.
     ("replica/start.rs", &["Tcp", "tokio::net", "Host::real"]),
-    ("bugs/", &["std::env", "fs::", "DiskLog"]),
+    ("replica/bugs/", &["std::env", "fs::", "DiskLog"]),
 ];
 
 /// Each file of the crate by its path, with its text up to its tests. Files of tests are left out.
-fn files(folder: &str) -> Vec<(String, String)> {
+pub(super) fn files(folder: &str) -> Vec<(String, String)> {
     let files = sources(folder).into_iter().map(|path| {
         let name = path.strip_prefix(root().join(folder)).expect("a file of the crate").to_string_lossy().into_owned();
         (name, read(&path).split("#[cfg(test)]\nmod tests {").next().unwrap_or_default().to_owned())
     });
     let files: Vec<_> = files.filter(|(name, _)| !name.contains("tests") && !name.ends_with("fakes.rs")).collect();
-    assert!(files.len() > 60, "the source is elsewhere");
+    assert!(files.len() > 50, "the source is elsewhere");
     files
 }
 
 /// The names of a crate that point upwards. The files that are made of its public names are above all rooms.
-fn upwards(folder: &str, order: &[&str]) -> BTreeSet<String> {
-    let rank = |room: &str| order.iter().position(|known| *known == room);
+pub(super) fn upwards(folder: &str, order: &[&str]) -> BTreeSet<String> {
+    let rank = |path: &[&str]| {
+        (1..=path.len()).rev().find_map(|length| order.iter().position(|room| *room == path[..length].join("/")))
+    };
     let mut upwards = BTreeSet::new();
     for (name, text) in
         files(folder).into_iter().filter(|(name, _)| !["lib.rs", "compat.rs", "blocking.rs"].contains(&name.as_str()))
     {
         let module: Vec<_> = name.trim_end_matches(".rs").trim_end_matches("/mod").split('/').collect();
-        let own = rank(module[0]).unwrap_or_else(|| panic!("{} is no known room", module[0]));
-        let roots = ["crate::".to_owned(), "super::".repeat(module.len())];
-        for (_, line) in code_lines(&text) {
-            for rest in roots.iter().flat_map(|root| line.split(root.as_str()).skip(1)) {
-                // A name that is no room comes through the crate's root, which could export anything.
-                let other = rest.split(|letter: char| !letter.is_alphanumeric()).next().unwrap();
-                if rank(other).is_none_or(|other| other > own) {
-                    upwards.insert(format!("{name} names {other}"));
-                }
+        for path in code_lines(&text).flat_map(|(_, line)| paths_in(line, &module)) {
+            let own = rank(&module).unwrap_or_else(|| panic!("{name} is in no known room"));
+            // A name that is in no room comes through a module above the rooms, which could export anything.
+            let other = rank(&path);
+            if other.is_none_or(|other| other > own) {
+                let other = other.map_or_else(|| path.join("/"), |other| order[other].to_owned());
+                upwards.insert(format!("{name} names {other}"));
             }
         }
     }
     upwards
 }
 
+/// The paths within the crate that a line of `module` has, each from the crate's root.
+fn paths_in<'a>(line: &'a str, module: &[&'a str]) -> Vec<Vec<&'a str>> {
+    let words = line.split(|letter: char| !letter.is_alphanumeric() && !"_:".contains(letter));
+    let resolve = |word: &'a str| {
+        let names: Vec<_> = word.split("::").collect();
+        let ups = names.iter().take_while(|name| **name == "super").count();
+        match names[0] {
+            "crate" => Some(names[1..].to_vec()),
+            "self" => Some([module, &names[1..]].concat()),
+            "super" => Some([&module[..module.len().saturating_sub(ups)], &names[ups..]].concat()),
+            _ => None,
+        }
+    };
+    words.filter(|word| word.contains("::")).filter_map(resolve).collect()
+}
+
 #[test]
 fn a_room_names_only_the_rooms_below_it() {
     assert_eq!(upwards(CLIENT, &CLIENT_ROOMS), [].into());
     // The host hands out the log's storage, whose interface is written in the terms of the store.
-    assert_eq!(upwards(RAFT, &ROOMS), ["host/mod.rs names store".to_owned()].into());
+    assert_eq!(upwards(RAFT, ROOMS), ["host/mod.rs names storage/store".to_owned()].into());
 }
 
 #[test]

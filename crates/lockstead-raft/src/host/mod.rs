@@ -31,7 +31,7 @@ pub(crate) use self::entropy::Tokens;
 pub(crate) use self::files::{DirLock, Files};
 pub use self::network::{Listener, Network, Socket};
 pub use self::stalls::{StallPoint, Stalls};
-use crate::store::{DiskLog, LogStorage};
+use crate::storage::store::{DiskLog, LogStorage};
 
 /// See [`Host::frame_budget`].
 pub(crate) const FRAME_BUDGET_BYTES: usize = 64 << 20;

@@ -2,9 +2,15 @@
 //!
 //! - `start` opens the data directory, builds the other modules' parts and starts their tasks.
 //! - `service` passes the calls of peers to those parts.
+//! - `health` reports this node's status and readiness.
+//! - `sim` and `bugs` are the hooks for the simulator and the chaos tests.
 //! - This file has the other public methods. They only delegate: logic and state belong to the other modules.
 
+mod bugs;
+mod health;
 mod service;
+#[doc(hidden)]
+pub mod sim;
 mod start;
 
 use std::collections::BTreeMap;
@@ -21,22 +27,22 @@ use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{Caller, ClusterId, Keys, LockKey, NodeId, Op, Table, Waits, WallTime};
 use prometheus_client::registry::Registry;
 
-use crate::archive::Archive;
+use crate::admin::archive::Archive;
+use crate::admin::lifecycle::{Backup, Begun, Founder, NewLineage, RestoreError};
+use crate::admin::members::Members;
+use crate::admin::snapshots::{SnapshotError, Snapshots};
+use crate::cluster::node::{LeaderView, Node};
+use crate::cluster::vitals::VitalsPoll;
 use crate::config::JoinAs;
 use crate::error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
-use crate::feed::Feed;
-use crate::health::Health;
-use crate::identity::Identity;
-use crate::leader::LocalLeader;
-use crate::lifecycle::{Backup, Begun, Founder, NewLineage, RestoreError};
-use crate::members::Members;
+use crate::locks::leader::LocalLeader;
+use crate::locks::requests::{Reply, Requests, Undelivered};
+use crate::locks::scripts::SharedScripts;
 use crate::metrics::LeaderWork;
-use crate::node::{LeaderView, Node};
-use crate::peer::ScriptCall;
-use crate::requests::{Reply, Requests, Undelivered};
-use crate::scripts::SharedScripts;
-use crate::snapshots::{SnapshotError, Snapshots};
-use crate::vitals::VitalsPoll;
+use crate::replica::health::Health;
+use crate::storage::feed::Feed;
+use crate::storage::identity::Identity;
+use crate::transport::peer::ScriptCall;
 
 /// The longest time for which a node that stops waits for its last look at the data directory.
 const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(1);

@@ -9,9 +9,9 @@ use lockstead_core::{ClusterId, GiveBack, Incarnation, Level, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::Replica;
-use crate::consensus::member;
-use crate::peer::{Advertised, Fitness, NodeCard, OpExtra, PeerAnswer, PeerCall, PeerService, Vitals};
-use crate::store::Machine;
+use crate::cluster::consensus::member;
+use crate::storage::store::Machine;
+use crate::transport::peer::{Advertised, Fitness, NodeCard, OpExtra, PeerAnswer, PeerCall, PeerService, Vitals};
 use crate::types::Member;
 
 /// How long the leader may wait for a node that it was asked to take in.

@@ -12,31 +12,33 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::Replica;
-use crate::archive::{self, Archive};
-use crate::bugs::Bug;
-use crate::config::ReplicaConfig;
-use crate::consensus::{
+use crate::admin::archive::{self, Archive};
+use crate::admin::lifecycle::Founder;
+use crate::admin::members::Members;
+use crate::admin::snapshots::Snapshots;
+use crate::cluster::consensus::{
     Contacts, Divergence, Elections, Finding, KnownCommit, LeaderContact, MayVote, MayVoteTask, Priorities, Raft,
     RaftHandle, RoleChanges, StandBack, StartPoint, Timing, heartbeat_pause, member, membership_id, raft_config,
     start_raft,
 };
+use crate::cluster::node::{DataDir, Node};
+use crate::cluster::vitals::VitalsPoll;
+use crate::config::ReplicaConfig;
 use crate::error::{OpenError, StopReason, stop};
-use crate::feed::LockLog;
-use crate::health::Health;
 use crate::host::{Beat, Host, Listener, LocalClock};
-use crate::identity::{Identity, migrate};
-use crate::leader::{Leading, LocalLeader, Quorum, RaftQuorum, RestatingRule};
-use crate::lifecycle::Founder;
-use crate::members::Members;
+use crate::locks::leader::{Leading, LocalLeader, Quorum, RaftQuorum, RestatingRule};
+use crate::locks::requests::Requests;
+use crate::locks::scripts::SharedScripts;
 use crate::metrics::ReplicaMetrics;
-use crate::node::{DataDir, Node};
-use crate::peer::{CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position, RaftPort};
-use crate::requests::Requests;
-use crate::scripts::SharedScripts;
-use crate::snapshots::Snapshots;
-use crate::store::{LogStore, Machine, StateMachine};
+use crate::replica::bugs::Bug;
+use crate::replica::health::Health;
+use crate::storage::feed::LockLog;
+use crate::storage::identity::{Identity, migrate};
+use crate::storage::store::{LogStore, Machine, StateMachine};
+use crate::transport::peer::{
+    CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position, RaftPort,
+};
 use crate::types::Member;
-use crate::vitals::VitalsPoll;
 
 const NOT_CANCELLED: &str = "a panic ends the process, and nothing cancels this task";
 

@@ -1,0 +1,118 @@
+//! Linearizable reads from this node's own table.
+//!
+//! A node first gets a *read point* from the leader: the commit index at a moment after the read began, confirmed by a
+//! quorum (Raft's `ReadIndex`). Once it has applied the log up to there, its table is new enough. A node asks for one read
+//! point at a time, and all reads that began before it asked share the answer.
+
+use std::future::Future;
+use std::time::Duration;
+
+use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
+use lockstead_core::{Level, Table, Target};
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::time::{Instant, timeout_at};
+
+use super::Requests;
+use crate::error::SubmitError;
+use crate::transport::peer::{PeerAnswer, PeerCall};
+
+/// An older leader is asked for this many queues if the caller may read only some.
+const FILTERED_MAX: usize = 1_000;
+
+impl Requests {
+    /// Shows the table as it is at some moment after this call.
+    pub(crate) async fn read<T>(&self, show: impl FnOnce(&Table) -> T, time_left: Duration) -> Result<T, SubmitError> {
+        self.catch_up(Duration::ZERO, time_left).await?;
+        self.read_now(show)
+    }
+
+    /// Waits until this node has applied all that was committed `age_max` before this call.
+    pub(crate) async fn catch_up(&self, age_max: Duration, time_left: Duration) -> Result<(), SubmitError> {
+        let called = Instant::now();
+        let ends = called + time_left;
+        let index = {
+            let mut latest = timeout_at(ends, self.read_point.lock()).await.map_err(|_| SubmitError::NoLeader)?;
+            match *latest {
+                Some((asked, index)) if asked + age_max > called => index,
+                _ => {
+                    let asked = Instant::now();
+                    let answer =
+                        self.ask_leaders(|_| Some(PeerCall::ReadPoint), ends, || self.leader.read_point()).await?;
+                    let Some(PeerAnswer::ReadPoint { index }) = answer else {
+                        return Err(SubmitError::NoLeader);
+                    };
+                    *latest = Some((asked, index));
+                    index
+                }
+            }
+        };
+        let mut metrics = self.node.raft.metrics();
+        while !self.node.machine.with(|state| state.is_complete() && state.applied_index() >= index) {
+            let changed = timeout_at(ends, metrics.changed()).await;
+            if !matches!(changed, Ok(Ok(()))) {
+                return Err(SubmitError::CatchingUp);
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the leader who waits for which locks. One of an older release tells less.
+    pub(crate) async fn queues(&self, ask: QueuesAsk, time_left: Duration) -> Result<QueueReport, SubmitError> {
+        let call = |level| match level {
+            _ if level >= Level::FIVE => Some(PeerCall::Chains(ask.clone())),
+            _ if level >= Level::FOUR => Some(PeerCall::Queues(ask.clone())),
+            _ if ask.lock.is_some() => None,
+            _ if ask.readable.has(Target::Cluster) => Some(PeerCall::Waits { shown_max: ask.shown_max }),
+            _ => Some(PeerCall::Waits { shown_max: FILTERED_MAX }),
+        };
+        let here = || async { self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues) };
+        match self.ask_leaders(call, Instant::now() + time_left, here).await? {
+            Some(PeerAnswer::Waits(waits)) => Ok(QueueReport::of_summary(waits, &ask)),
+            answer => Ok(answer.and_then(PeerAnswer::into_report).unwrap_or_default()),
+        }
+    }
+
+    /// Asks the leader for the highest figures; `None` if it is of an older release.
+    pub(crate) async fn top(&self, ask: TopAsk, time_left: Duration) -> Result<Option<Top>, SubmitError> {
+        let call = |level| (level >= Level::FOUR).then(|| PeerCall::Top(ask.clone()));
+        let here = || async { self.leader.top(ask.clone()).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Top) };
+        match self.ask_leaders(call, Instant::now() + time_left, here).await? {
+            Some(PeerAnswer::Top(top)) => Ok(Some(top)),
+            _ => Ok(None),
+        }
+    }
+
+    /// Shows this node's own table as it is now, which may be stale.
+    pub(crate) fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {
+        self.node
+            .machine
+            .with(|state| if state.is_complete() { Ok(show(&state.table)) } else { Err(SubmitError::CatchingUp) })
+    }
+
+    /// Sends a read to one leader after another, until one answers it. `call` gives the call for a leader that knows a
+    /// level. If it has none, the result is `None`.
+    async fn ask_leaders<F: Future<Output = PeerAnswer>>(
+        &self,
+        call: impl Fn(Level) -> Option<PeerCall>,
+        ends: Instant,
+        answer_here: impl Fn() -> F,
+    ) -> Result<Option<PeerAnswer>, SubmitError> {
+        let mut leaders = self.node.leaders(ends);
+        while let Some(leader) = leaders.next().await {
+            let is_here = leader.id == self.node.id();
+            let level = if is_here { Level::NEWEST } else { Level::announced_in(&leader.member.version) };
+            let Some(call) = call(level) else { return Ok(None) };
+            if let Ok(
+                answer @ (PeerAnswer::ReadPoint { .. }
+                | PeerAnswer::Waits(_)
+                | PeerAnswer::Queues(_)
+                | PeerAnswer::Chains(..)
+                | PeerAnswer::Top(_)),
+            ) = self.node.ask(&leader, call, ends, |_| answer_here()).await
+            {
+                return Ok(Some(answer));
+            }
+        }
+        Err(SubmitError::NoLeader)
+    }
+}

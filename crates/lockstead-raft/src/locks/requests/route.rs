@@ -1,0 +1,288 @@
+//! The route of a request about a lock, from the node that a client called to the leader.
+//!
+//! If this node leads, its own leader task decides the request. Otherwise this node forwards it, and the leader never
+//! forwards it further. If the node that was tried does not lead, the leader is looked up again, until the time is
+//! over. That may be the same node, after a short pause.
+//!
+//! The requests of a batch take each step together. Those that one attempt leaves undecided go on without the others.
+//!
+//! Invariants:
+//! 1. A request is sent again only if it surely had no effect. Only a read or a cancel, which may be repeated, is also
+//!    sent again after an unknown outcome.
+//! 2. The time that a reply spends on its way is taken off the hold's `left_ms`, so a client never counts on too much.
+//! 3. A renewal or an acquire of a batch does not reach the leader before an earlier request that may end its hold.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use lockstead_core::{Caller, Level, LocalTime, Op, Outcome, Renew, RequestId, Table};
+use tokio::time::{Instant, sleep};
+
+use super::Requests;
+use super::reply::Reply;
+use super::undelivered::Undelivered;
+use crate::cluster::node::Leader;
+use crate::error::SubmitError;
+use crate::host::{ClockPair, Entropy};
+use crate::locks::leader::{DRAIN_GRACE, Decision, Undecided};
+use crate::transport::peer::{LinkError, NoDecision, PeerAnswer, PeerCall};
+
+/// Each hop of a forwarded request ends up to this much earlier than the hop before it. So the leader's own "time is
+/// over" arrives before the forwarding node gives up, which would leave the outcome unknown.
+const FORWARD_MARGIN: Duration = Duration::from_millis(50);
+
+/// The requests that a client has sent together, as far as they are undecided.
+struct Journey {
+    by: Caller,
+    requests: Vec<LockRequest>,
+    arrived: LocalTime,
+    arrived_clocks: ClockPair,
+    ends: Instant,
+}
+
+/// A client's request, with the state that it keeps from one attempt to the next.
+struct LockRequest {
+    /// Its place among those that were sent together.
+    position: usize,
+    op: Op,
+    /// The request id that this node made when it first forwarded an acquire that had none.
+    own_id: Option<RequestId>,
+}
+
+/// What has become of each request of a journey in one attempt.
+type Attempt<'a> = Vec<Result<Undelivered<'a>, Undecided>>;
+
+impl Requests {
+    /// Brings a request to the leader and waits for its outcome. Dropping the future withdraws the request.
+    pub(crate) async fn submit(&self, by: Caller, op: Op, time_left: Duration) -> Result<Reply, SubmitError> {
+        self.submit_undelivered(by, op, time_left).await.map(Undelivered::deliver_at_once)
+    }
+
+    /// Submits a request whose reply will not be passed on at once.
+    pub(crate) async fn submit_undelivered(
+        &self,
+        by: Caller,
+        op: Op,
+        time_left: Duration,
+    ) -> Result<Undelivered<'_>, SubmitError> {
+        let (level, journey) = (op.level(), self.journey(by, vec![op], time_left));
+        // A leader of an older release could not decode a request of a higher level, so this node refuses it. Its own
+        // table may lag behind an upgrade, so it confirms the level by a linearizable read first.
+        if level > Level::ONE
+            && self.node.level() < level
+            && Box::pin(self.read(Table::level, time_left)).await? < level
+        {
+            return Ok(Undelivered::new(
+                Reply { outcome: Outcome::NeedsUpgrade, waited_ms: 0 },
+                &*self.node.host.clock,
+            ));
+        }
+        self.route(journey).await.pop().expect("one for each request")
+    }
+
+    /// Submits several requests. They travel alone as long as the leader may be too old to take them together.
+    pub(crate) async fn submit_batch(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        if self.node.level() < ops.iter().map(Op::level).fold(Level::FOUR, Level::max) {
+            return Box::pin(self.submit_alone(by, ops, time_left)).await;
+        }
+        self.route(self.journey(by, ops, time_left)).await
+    }
+
+    /// Submits each request of a batch by itself. They then arrive in any order, so those that follow an end wait until the
+    /// others are decided (invariant 3).
+    async fn submit_alone(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        let ends = Instant::now() + time_left;
+        let has_to_wait = follow_an_end(&ops);
+        let (later, first): (Vec<_>, Vec<_>) = ops.into_iter().enumerate().partition(|(at, _)| has_to_wait[*at]);
+        let mut results = Vec::new();
+        for group in [first, later] {
+            let time_left = ends.saturating_duration_since(Instant::now());
+            let by = &by;
+            let submit = |(at, op)| async move { (at, self.submit_undelivered(by.clone(), op, time_left).await) };
+            results.extend(join_all(group.into_iter().map(submit)).await);
+        }
+        results.sort_by_key(|(at, _)| *at);
+        results.into_iter().map(|(_, result)| result).collect()
+    }
+
+    async fn route(&self, mut journey: Journey) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        let mut results: Vec<_> = journey.requests.iter().map(|_| Err(SubmitError::NoLeader)).collect();
+        let mut leaders = self.node.leaders(journey.ends);
+        // Most requests arrive at the leader, which skips the search on the first attempt. The other paths are boxed to
+        // keep this future small.
+        let mut leads = self.leader.is_open();
+        while !journey.requests.is_empty() {
+            let remote_leader = if std::mem::take(&mut leads) {
+                None
+            } else {
+                let Some(leader) = Box::pin(leaders.next()).await else { break };
+                (leader.id != self.node.id()).then(|| Arc::new(leader))
+            };
+            let mut attempt = match &remote_leader {
+                None => self.decide_here(&journey).await,
+                Some(leader) => Box::pin(self.forward(leader, &mut journey)).await,
+            }
+            .into_iter();
+            journey.requests.retain(|request| {
+                results[request.position] = match attempt.next().expect("one for each request") {
+                    Ok(reply) => Ok(reply),
+                    Err(Undecided::Failed(SubmitError::OutcomeUnknown))
+                        if matches!(request.op, Op::Get(_) | Op::Cancel(_)) =>
+                    {
+                        return true;
+                    }
+                    Err(Undecided::Failed(why)) => Err(why),
+                    Err(Undecided::NotLeader) => return true,
+                };
+                false
+            });
+        }
+        results
+    }
+
+    /// Decides the requests that another node has forwarded, if this node leads.
+    pub(crate) async fn decide_for_peer(&self, by: Caller, ops: Vec<Op>, time_left: Duration) -> PeerAnswer {
+        let time_left = time_left.saturating_sub(FORWARD_MARGIN.min(time_left / 4));
+        let attempt = self.decide_here(&self.journey(by, ops, time_left)).await;
+        let each = attempt.into_iter().map(|decided| match decided.map(Undelivered::deliver_at_once) {
+            Ok(Reply { outcome, waited_ms }) => Ok((outcome, waited_ms)),
+            Err(Undecided::Failed(SubmitError::OutcomeUnknown)) => Err(NoDecision::OutcomeUnknown),
+            Err(Undecided::Failed(SubmitError::Founding)) => Err(NoDecision::Founding),
+            Err(Undecided::Failed(_)) if !self.node.draining.is_cancelled() => Err(NoDecision::NoQuorum),
+            // A node that is shutting down has left the request untouched, so the peer may try its successor.
+            Err(Undecided::Failed(_) | Undecided::NotLeader) => Err(NoDecision::NotLeader),
+        });
+        PeerAnswer::of_all(each.collect())
+    }
+
+    fn journey(&self, by: Caller, ops: Vec<Op>, time_left: Duration) -> Journey {
+        let (arrived_clocks, ends) = (self.node.host.clock.elapsed(), Instant::now() + time_left);
+        let requests = ops.into_iter().enumerate().map(|(position, op)| LockRequest { position, op, own_id: None });
+        let arrived = self.node.local_clock.arrival(arrived_clocks);
+        Journey { by, requests: requests.collect(), arrived, arrived_clocks, ends }
+    }
+
+    async fn decide_here(&self, journey: &Journey) -> Attempt<'_> {
+        let ops = journey.requests.iter().map(LockRequest::local_op).collect();
+        let decisions = match self.leader.decide(&journey.by, ops, journey.arrived, journey.ends).await {
+            Ok(decisions) => decisions,
+            Err(why) => return journey.requests.iter().map(|_| Err(why)).collect(),
+        };
+        let now = self.node.host.clock.elapsed();
+        let reply_to = |(decision, request): (Result<Decision, Undecided>, &LockRequest)| {
+            let Decision { outcome, waited_ms, decided_at } = decision?;
+            // If no time is left, the client won't learn of the grant, and dropping this gives it back.
+            let grant = self.pending_grant(&request.op, &outcome, None);
+            let passed_ms = now.ms_since_at_most(decided_at);
+            let reply = Reply { outcome, waited_ms }.aged(|left_ms| left_ms.saturating_sub(passed_ms))?;
+            Ok(self.undelivered(reply, now, grant))
+        };
+        decisions.zip(&journey.requests).map(reply_to).collect()
+    }
+
+    async fn forward(&self, to: &Arc<Leader>, journey: &mut Journey) -> Attempt<'_> {
+        let sent_at = self.node.host.clock.elapsed();
+        let waited_here_ms = sent_at.us_since_at_least(journey.arrived_clocks) / 1_000;
+        let time_left = journey.ends.saturating_duration_since(Instant::now());
+        let entropy = &*self.node.host.entropy;
+        let ops = journey.requests.iter_mut().map(|request| request.forwarded_op(waited_here_ms, entropy)).collect();
+        let call = PeerCall::decide_all(journey.by.clone(), ops);
+        let time_left = time_left.saturating_sub(FORWARD_MARGIN.min(time_left / 2));
+        // The wait also ends when this node shuts down or the leader is replaced. The link then tells whether the call
+        // was never sent, or was sent and has an unknown outcome.
+        let given_up = async {
+            tokio::select! {
+                () = self.until_drained() => {}
+                () = to.replaced(&self.node) => {}
+            }
+        };
+        let answer = match self.node.links.ask(to.id, &to.member, call, time_left, given_up).await {
+            Ok(answer) => answer,
+            Err(LinkError::NotSent) => PeerAnswer::NotLeader,
+            Err(LinkError::Lost) => PeerAnswer::OutcomeUnknown,
+        };
+        let now = self.node.host.clock.elapsed();
+        let reply_to = |(forwarded, request): (_, &LockRequest)| match forwarded {
+            Ok((outcome, waited_ms)) => {
+                // As in `decide_here`.
+                let grant = self.pending_grant(&request.op, &outcome, Some(to));
+                let reply = Reply { outcome, waited_ms }.forwarded(waited_here_ms, now.ms_since_at_most(sent_at))?;
+                Ok(self.undelivered(reply, now, grant))
+            }
+            Err(NoDecision::NotLeader) => Err(Undecided::NotLeader),
+            Err(NoDecision::NoQuorum) => Err(SubmitError::NoLeader.into()),
+            Err(NoDecision::Founding) => Err(SubmitError::Founding.into()),
+            Err(NoDecision::OutcomeUnknown) => Err(SubmitError::OutcomeUnknown.into()),
+        };
+        answer.into_each(journey.requests.len()).into_iter().zip(&journey.requests).map(reply_to).collect()
+    }
+
+    /// Resolves when this node is shutting down, and requests in flight have had their time to finish.
+    async fn until_drained(&self) {
+        self.node.draining.cancelled().await;
+        sleep(DRAIN_GRACE).await;
+    }
+}
+
+/// For each request of a batch, whether it may confirm a hold that an earlier one ends. An acquire names all locks of such
+/// a hold. A renewal may name another of them than the end does, so it follows any end.
+fn follow_an_end(ops: &[Op]) -> Vec<bool> {
+    let mut ended = BTreeSet::new();
+    let mut follows = Vec::with_capacity(ops.len());
+    for op in ops {
+        follows.push(match op {
+            Op::Acquire(_) => op.locks().any(|lock| ended.contains(lock)),
+            Op::Renew(_) => !ended.is_empty(),
+            _ => false,
+        });
+        if matches!(op, Op::Release(_) | Op::Cancel(_) | Op::Renew(Renew { done: true, .. })) {
+            ended.extend(op.locks());
+        }
+    }
+    follows
+}
+
+impl LockRequest {
+    /// The request for this node's own leader task, which counts the wait from `arrived` by itself.
+    fn local_op(&self) -> Op {
+        let mut op = self.op.clone();
+        if let (Op::Acquire(acquire), Some(own_id)) = (&mut op, &self.own_id) {
+            acquire.request_id = Some(own_id.clone());
+            acquire.queued_ms = 0;
+        }
+        op
+    }
+
+    /// The request for another node. The time that an acquire has spent here is taken off its wait, and added to
+    /// `queued_ms`, which keeps its position in the lock's queue. If the client sent no request id, its own `queued_ms`
+    /// is discarded.
+    fn forwarded_op(&mut self, waited_here_ms: u64, entropy: &dyn Entropy) -> Op {
+        let mut op = self.op.clone();
+        if let Op::Acquire(acquire) = &mut op {
+            acquire.wait_ms = acquire.wait_ms.saturating_sub(waited_here_ms);
+            if acquire.request_id.is_some() {
+                acquire.queued_ms = acquire.queued_ms.saturating_add(waited_here_ms);
+            } else {
+                acquire.request_id = Some(self.own_id.get_or_insert_with(|| new_request_id(entropy)).clone());
+                acquire.queued_ms = waited_here_ms;
+            }
+        }
+        op
+    }
+}
+
+fn new_request_id(entropy: &dyn Entropy) -> RequestId {
+    RequestId::parse(&format!("{:032x}", entropy.u128())).expect("32 bytes are within a request id's bounds")
+}
