@@ -9,7 +9,6 @@ use futures::stream::FuturesUnordered;
 
 use crate::cluster::consensus::members;
 use crate::cluster::node::Node;
-use crate::cluster::vitals::VitalsPoll;
 use crate::transport::peer::{PeerAnswer, PeerCall, ScriptCall};
 
 /// A client waits for these calls, and Redisson gives a command 3 s.
@@ -20,14 +19,13 @@ pub(crate) type Cache = Box<dyn Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync>
 
 pub(crate) struct SharedScripts {
     node: Arc<Node>,
-    vitals: Arc<VitalsPoll>,
     /// A node without a Redis port has none.
     cache: OnceLock<Cache>,
 }
 
 impl SharedScripts {
-    pub(crate) fn new(node: Arc<Node>, vitals: Arc<VitalsPoll>) -> Self {
-        Self { node, vitals, cache: OnceLock::new() }
+    pub(crate) fn new(node: Arc<Node>) -> Self {
+        Self { node, cache: OnceLock::new() }
     }
 
     pub(crate) fn set_cache(&self, cache: Cache) {
@@ -43,7 +41,7 @@ impl SharedScripts {
         let (_, others) = members(&self.node.raft);
         let mut answers: FuturesUnordered<_> = others
             .iter()
-            .filter(|(id, _)| !self.vitals.is_silent(*id))
+            .filter(|(id, _)| !self.node.view().has_missed_poll(*id, self.node.now()))
             .map(|(id, member)| {
                 self.node.links.ask(*id, member, PeerCall::Script(call.clone()), CALL_TIME_MAX, pending())
             })

@@ -26,7 +26,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::{Registry, Unit};
 
 use self::compaction::CompactionMetrics;
-pub(crate) use self::recent::Recent;
+pub(crate) use self::recent::{Recent, Samples};
 pub use self::work::LeaderWork;
 use self::work::WorkMeter;
 

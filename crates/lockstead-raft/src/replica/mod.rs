@@ -31,8 +31,8 @@ use crate::admin::archive::Archive;
 use crate::admin::lifecycle::{Backup, Begun, Founder, NewLineage, RestoreError};
 use crate::admin::members::Members;
 use crate::admin::snapshots::{SnapshotError, Snapshots};
+use crate::cluster::driver::learn_cluster_time;
 use crate::cluster::node::{LeaderView, Node};
-use crate::cluster::vitals::VitalsPoll;
 use crate::config::JoinAs;
 use crate::error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
 use crate::locks::leader::LocalLeader;
@@ -50,7 +50,6 @@ const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(1);
 /// The part of a node that runs Raft, keeps the table, and routes requests to the leader.
 pub struct Replica {
     pub(crate) node: Arc<Node>,
-    vitals: Arc<VitalsPoll>,
     leader: Arc<LocalLeader>,
     requests: Arc<Requests>,
     pub(crate) members: Arc<Members>,
@@ -267,13 +266,13 @@ impl Replica {
     /// This node's latest measurements of the members in `view`. Never blocks.
     #[must_use]
     pub fn vitals(&self, view: &ClusterAnswer) -> Vec<MemberVitals> {
-        self.vitals.of_members(view)
+        self.node.assess(|peers, own| peers.measurements(view, own))
     }
 
     /// The members that are not healthy as this node sees it, each with the cause. Never blocks.
     #[must_use]
     pub fn unhealthy(&self) -> Vec<UnhealthyMember> {
-        self.vitals.unhealthy()
+        self.node.unhealthy()
     }
 
     /// The members that have an address of a removed member, as far as this node has applied the log.
@@ -285,12 +284,12 @@ impl Replica {
     /// The median of the voters' wall clocks, by which API keys expire. Never blocks.
     #[must_use]
     pub fn cluster_time(&self) -> WallTime {
-        self.vitals.cluster_time()
+        self.node.cluster_time()
     }
 
     /// Reads the other members' clocks if this node has just started, and knows too few for [`Self::cluster_time`].
     pub async fn learn_cluster_time(&self) {
-        self.vitals.learn_cluster_time().await;
+        learn_cluster_time(&self.node).await;
     }
 
     /// What this node has done as leader since its start.

@@ -10,8 +10,10 @@ use openraft::async_runtime::WatchReceiver as _;
 
 use super::Replica;
 use crate::cluster::consensus::member;
+use crate::cluster::driver;
+use crate::cluster::view::PeerView;
 use crate::storage::store::Machine;
-use crate::transport::peer::{Advertised, Fitness, NodeCard, OpExtra, PeerAnswer, PeerCall, PeerService, Vitals};
+use crate::transport::peer::{Advertised, EligibilityReport, NodeCard, OpExtra, PeerAnswer, PeerCall, PeerService};
 use crate::types::Member;
 
 /// How long the leader may wait for a node that it was asked to take in.
@@ -51,7 +53,7 @@ impl PeerService for Arc<Replica> {
     }
 
     fn called_by(&self, node_id: NodeId) {
-        self.node.contacts.note_caller(node_id);
+        self.node.view().note_caller(node_id);
     }
 
     fn called_by_unknown(&self, node_id: NodeId) {
@@ -105,13 +107,13 @@ impl PeerService for Arc<Replica> {
             PeerCall::Mark(level) => {
                 self.node.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
             }
-            PeerCall::Vitals => PeerAnswer::Vitals(self.own_vitals()),
-            PeerCall::Signs => PeerAnswer::Signs(self.vitals.own_signs()),
-            PeerCall::Standing => PeerAnswer::Standing(self.vitals.own_standing()),
-            PeerCall::Dial(node_id) => PeerAnswer::Dialed { answers: self.vitals.dial(node_id).await },
+            PeerCall::Status => PeerAnswer::Status(self.node.assess(|view, own| view.own_status(own))),
+            PeerCall::Progress => PeerAnswer::Progress(self.node.assess(PeerView::own_progress)),
+            PeerCall::Priority => PeerAnswer::Priority(self.node.own_priority()),
+            PeerCall::Dial(node_id) => PeerAnswer::Dialed { answers: driver::dial(&self.node, node_id).await },
             PeerCall::Promote(node_id) => self.members.promote(node_id, time_left).await,
             PeerCall::History { upto, offset } => PeerAnswer::History(self.archive.part(upto, offset).await),
-            PeerCall::Fitness => PeerAnswer::Fitness(Fitness {
+            PeerCall::Eligibility => PeerAnswer::Eligibility(EligibilityReport {
                 complete: self.node.machine.with(Machine::is_complete),
                 votes: self.node.may_vote.votes(),
             }),
@@ -131,11 +133,5 @@ impl PeerService for Arc<Replica> {
             Err(MemberError::NoLeader) => PeerAnswer::NotLeader,
             Err(MemberError::OutcomeUnknown) => PeerAnswer::OutcomeUnknown,
         }
-    }
-}
-
-impl Replica {
-    pub(crate) fn own_vitals(&self) -> Vitals {
-        self.vitals.own()
     }
 }

@@ -1,13 +1,14 @@
 //! The start of a replica: it opens the data directory, starts openraft, builds the rooms and spawns their tasks.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use futures::future::BoxFuture;
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::metrics::counter::Counter;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -17,12 +18,13 @@ use crate::admin::lifecycle::Founder;
 use crate::admin::members::Members;
 use crate::admin::snapshots::Snapshots;
 use crate::cluster::consensus::{
-    Contacts, Divergence, Elections, Finding, KnownCommit, LeaderContact, MayVote, MayVoteTask, Priorities, Raft,
-    RaftHandle, RoleChanges, StandBack, StartPoint, Timing, heartbeat_pause, member, membership_id, raft_config,
-    start_raft,
+    Divergence, Elections, Finding, KnownCommit, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, RoleChanges,
+    StandBack, StartPoint, heartbeat_pause, member, membership_id, raft_config, start_raft,
 };
+use crate::cluster::driver;
 use crate::cluster::node::{DataDir, Node};
-use crate::cluster::vitals::VitalsPoll;
+use crate::cluster::timing::Timing;
+use crate::cluster::view::PeerView;
 use crate::config::ReplicaConfig;
 use crate::error::{OpenError, StopReason, stop};
 use crate::host::{Beat, Host, Listener, LocalClock};
@@ -36,7 +38,7 @@ use crate::storage::feed::LockLog;
 use crate::storage::identity::{Identity, migrate};
 use crate::storage::store::{LogStore, Machine, StateMachine};
 use crate::transport::peer::{
-    CallLinks, Dialer, NodeCard, PeerNetworkFactory, PeerServer, PeerVerdict, Position, RaftPort,
+    CallLinks, DialEvent, Dialer, NodeCard, PeerNetworkFactory, PeerServer, Position, RaftPort, lock,
 };
 use crate::types::Member;
 
@@ -81,11 +83,7 @@ impl Replica {
     }
 
     fn start(node: Arc<Node>, bug: Option<Bug>, listener: Box<dyn Listener>) -> Arc<Self> {
-        // Polls also go to learners, whose view of this node may be stale and must not keep it from voting. So the
-        // polls get a dialer that ignores what peers say about this node.
-        let poll_dialer = dialer(&node.host, &node.config, &node.identity, node.card, |_, _| {});
-        let poll_links = CallLinks::new(poll_dialer, node.tasks.clone(), node.stopping.clone());
-        let vitals = Arc::new(VitalsPoll::new(node.clone(), poll_links));
+        node.view().note_start(Instant::now());
         let restating = RestatingRule::new(node.log.clone(), node.config.tail_bytes_max, &node.host.bounds);
         let (queue_in, mut queue) = watch::channel(None);
         let mut quorum: Box<dyn Quorum> = Box::new(RaftQuorum {
@@ -96,18 +94,17 @@ impl Replica {
         if let Some(bug) = bug {
             (queue, quorum) = (bug.wrap_queue(queue, &node), bug.wrap_quorum(quorum, &node));
         }
-        let leading = Leading { node: node.clone(), quorum, vitals: vitals.clone(), restating: restating.clone() };
+        let leading = Leading { node: node.clone(), quorum, restating: restating.clone() };
         let leader = Arc::new(LocalLeader::new(node.clone(), queue, restating));
         let requests = Arc::new(Requests::new(node.clone(), leader.clone()));
         let replica = Arc::new(Self {
-            members: Arc::new(Members::new(node.clone(), vitals.clone(), leader.clone(), requests.clone())),
+            members: Arc::new(Members::new(node.clone(), leader.clone(), requests.clone())),
             snapshots: Arc::new(Snapshots::new(node.clone(), leader.clone())),
-            health: Arc::new(Health::new(node.clone(), vitals.clone(), leader.clone(), requests.clone())),
+            health: Arc::new(Health::new(node.clone(), leader.clone(), requests.clone())),
             archive: Arc::new(Archive::new(node.clone())),
-            scripts: SharedScripts::new(node.clone(), vitals.clone()),
+            scripts: SharedScripts::new(node.clone()),
             founder: Founder::new(node.clone()),
             node,
-            vitals,
             leader,
             requests,
         });
@@ -137,8 +134,10 @@ impl Replica {
     }
 
     fn start_tasks(&self) {
-        let (node, vitals) = (&self.node, self.vitals.clone());
-        node.spawn(async move { vitals.run().await });
+        let node = &self.node;
+        node.spawn(driver::keep_probing(node.clone()));
+        node.spawn(driver::keep_polling(node.clone()));
+        node.spawn(driver::keep_probing_with_padding(node.clone()));
         node.spawn(self.snapshots.clone().keep_compacting());
         node.spawn(self.archive.clone().keep_saving());
         node.spawn(self.archive.clone().keep_filling_gaps());
@@ -166,9 +165,21 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     let own = Member { peer: config.advertise_peer.clone(), api: config.advertise_api.clone(), ..Member::default() };
     let may_vote = MayVote::new(identity.node_id(), own, stop_reason.clone());
     let judged = may_vote.clone();
-    let dialer = dialer(&host, &config, &identity, card, move |by, verdict| judged.take_verdict(by, verdict));
-    dialer.require(identity.marked());
     let timing = Timing { election: config.election() };
+    let view = Arc::new(Mutex::new(PeerView::new(card.node_id, config.leader_priority, timing, Instant::now())));
+    let (polled, probed) = (view.clone(), view.clone());
+    // Polls also go to learners, whose view of this node may be stale and must not keep it from voting.
+    let poll_dialer = dialer(&host, &config, &identity, card, move |id, event| {
+        if let DialEvent::Ended(error) = event {
+            lock(&polled).note_dial_of_poll(id, error);
+        }
+    });
+    let dialer = dialer(&host, &config, &identity, card, move |id, event| match event {
+        DialEvent::Verdict(verdict) => judged.take_verdict(id, verdict),
+        DialEvent::RoundTrip(round_trip) => lock(&probed).note_round_trip(id, round_trip),
+        DialEvent::Ended(error) => lock(&probed).note_dial(id, error),
+    });
+    dialer.require(identity.marked());
     let network = PeerNetworkFactory::new(dialer.clone());
     let settings = raft_config(timing);
     let raft =
@@ -200,9 +211,9 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         local_clock: LocalClock::start(host.clock.clone()),
         beat: Beat::start(),
         is_just_recovered: identity.is_recovered() && has_first_membership(&raft),
-        contacts: Contacts::default(),
+        poll_links: CallLinks::new(poll_dialer, tasks.clone(), stopping.clone()),
+        new_report: Notify::new(),
         stand_back: StandBack::default(),
-        priorities: Priorities::new(card.node_id, config.leader_priority),
         stuck: watch::Sender::new(false),
         draining: CancellationToken::new(),
         host,
@@ -216,6 +227,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         machine,
         dialer,
         may_vote,
+        view,
         start_point,
         metrics,
         stop_reason,
@@ -267,7 +279,7 @@ fn check_not_moved(node: &Node) -> Result<(), OpenError> {
 
 /// Spawns the tasks that pace heartbeats and elections. Returns the port through which peers reach Raft.
 fn start_consensus(node: &Arc<Node>) -> RaftHandle {
-    let Node { raft, may_vote, dialer, contacts, .. } = &**node;
+    let Node { raft, may_vote, dialer, .. } = &**node;
     let leader_contact = LeaderContact::new();
     let known_commit = KnownCommit::new(node.links.clone(), node.start_point.clone(), node.timing.answer());
     let may_vote_task = MayVoteTask {
@@ -288,18 +300,13 @@ fn start_consensus(node: &Arc<Node>) -> RaftHandle {
         leader_contact: leader_contact.clone(),
         may_vote: may_vote.clone(),
         known_commit: known_commit.clone(),
-        contacts: contacts.clone(),
-        dialer: dialer.clone(),
+        view: node.view.clone(),
         sync_time: node.metrics.store.sync_time.clone(),
         start_point: node.start_point.clone(),
         stand_back: node.stand_back.clone(),
-        priorities: node.priorities.clone(),
         entropy: Arc::clone(&node.host.entropy),
     };
     node.spawn(elections.run());
-    let asked = Arc::clone(node);
-    let has_leader = move || asked.active_leader().is_some();
-    node.spawn(contacts.clone().keep_asking(raft.clone(), dialer.clone(), node.beat, has_leader));
     let (incarnation, start_point) = (node.card.incarnation, node.start_point.clone());
     let built_at = node.machine.with(|state| state.built_at);
     let finding = Finding::new(node.host.files.clone(), node.identity.divergence_file(), node.stop_reason.clone());
@@ -350,7 +357,7 @@ fn dialer(
     config: &ReplicaConfig,
     identity: &Arc<Identity>,
     card: NodeCard,
-    on_verdict: impl Fn(NodeId, PeerVerdict<'_>) + Send + Sync + 'static,
+    on_event: impl Fn(NodeId, DialEvent<'_>) + Send + Sync + 'static,
 ) -> Dialer {
     let identity = Arc::clone(identity);
     let cluster = move || identity.cluster_id();
@@ -359,7 +366,7 @@ fn dialer(
         card,
         cluster,
         config.peer_routes.clone(),
-        on_verdict,
+        on_event,
         config.election(),
         config.tls.clone(),
     )

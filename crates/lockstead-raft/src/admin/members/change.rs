@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Members;
 use super::plan::Plan;
-use crate::cluster::consensus::{Term, TermLost, answering, coming_voters, member, membership_id, warning_about};
+use crate::cluster::consensus::{Term, TermLost, answering, coming_voters, member, membership_id};
+use crate::cluster::quorum::warning_about;
 use crate::transport::peer::PeerAnswer;
 use crate::types::{Member, TypeConfig};
 
@@ -233,7 +234,7 @@ impl Members {
     }
 
     async fn has_complete_table(&self, id: NodeId) -> bool {
-        self.fitness_of(id).await.is_some_and(|fitness| fitness.complete)
+        self.eligibility_of(id).await.is_some_and(|eligibility| eligibility.complete)
     }
 
     // ---- making a change

@@ -10,8 +10,9 @@ use tokio::time::{Instant, timeout};
 
 use super::Members;
 use super::change::{Step, TURN_TIME_MAX, refuse};
-use crate::cluster::consensus::{Voters, answering, coming_voters, member};
-use crate::transport::peer::{Fitness, PeerAnswer, PeerCall};
+use crate::cluster::consensus::{answering, coming_voters, member};
+use crate::cluster::quorum::Voters;
+use crate::transport::peer::{EligibilityReport, PeerAnswer, PeerCall};
 use crate::types::LogId;
 
 const LOG: &str = "lockstead_raft::members::handover";
@@ -59,12 +60,15 @@ impl Members {
             answering(&self.node.raft, self.answer_time_max(), all).await.into_iter().filter(wanted).collect();
         let verdict = self
             .settled(
-                || self.vitals.verdict(),
+                || self.node.verdict(),
                 |verdict| candidates.is_empty() || candidates.iter().any(|id| verdict.trouble(*id).is_none()),
             )
             .await;
         candidates.retain(|id| verdict.trouble(*id).is_none());
-        candidates.sort_by_key(|id| (self.node.priorities.of(*id), self.matched(*id)));
+        candidates.sort_by_key(|id| {
+            let priority = self.node.view().priority(*id);
+            (priority, self.matched(*id))
+        });
         while let Some(candidate) = candidates.pop() {
             if self.can_lead(candidate).await {
                 return Ok(candidate);
@@ -86,20 +90,20 @@ impl Members {
         if !answers.contains(&to) || !self.can_lead(to).await {
             return refused(format!("{} does not answer, or is not ready to lead", self.node.named(to)));
         }
-        let verdict = self.settled(|| self.vitals.verdict(), |verdict| verdict.trouble(to).is_none()).await;
+        let verdict = self.settled(|| self.node.verdict(), |verdict| verdict.trouble(to).is_none()).await;
         verdict.trouble(to).map_or(Ok(()), |trouble| refused(self.not_healthy(to, trouble)))
     }
 
     /// Whether a node says that it could lead.
     async fn can_lead(&self, node_id: NodeId) -> bool {
-        self.fitness_of(node_id).await.is_some_and(|fitness| fitness.complete && fitness.votes)
+        self.eligibility_of(node_id).await.is_some_and(|eligibility| eligibility.complete && eligibility.votes)
     }
 
     /// Asks another node whether its table is complete and whether it may vote. Returns `None` if it does not answer.
-    pub(super) async fn fitness_of(&self, node_id: NodeId) -> Option<Fitness> {
+    pub(super) async fn eligibility_of(&self, node_id: NodeId) -> Option<EligibilityReport> {
         let member = member(&self.node.raft, node_id)?;
-        match self.node.links.ask(node_id, &member, PeerCall::Fitness, self.answer_time_max(), pending()).await {
-            Ok(PeerAnswer::Fitness(fitness)) => Some(fitness),
+        match self.node.links.ask(node_id, &member, PeerCall::Eligibility, self.answer_time_max(), pending()).await {
+            Ok(PeerAnswer::Eligibility(eligibility)) => Some(eligibility),
             other => {
                 tracing::debug!(target: LOG, node_id, ?other, "no answer about its fitness");
                 None

@@ -7,8 +7,9 @@ use tokio::time::{Instant, sleep};
 use super::Members;
 use super::change::{LOOK_AGAIN, Step, refuse};
 use super::plan::Plan;
-use crate::cluster::consensus::{Voters, answering, are_quorums, voters_in_force};
-use crate::cluster::vitals::{Trouble, Verdict};
+use crate::cluster::consensus::{answering, voters_in_force};
+use crate::cluster::quorum::{Voters, are_quorums};
+use crate::cluster::view::{Trouble, Verdict};
 
 impl Members {
     /// Checks that a quorum of the current voters can commit the change, and that a quorum of the planned ones is
@@ -30,7 +31,7 @@ impl Members {
             return refuse(MemberRefusal::WouldLoseQuorum(text + &self.away_note(plan)));
         }
         // The planned voters are judged among themselves. If two can't call each other, either one may be removed.
-        let judge = || self.vitals.verdict_on(planned.to_vec());
+        let judge = || self.node.verdict_on(planned.to_vec());
         let is_safe = |verdict: &Verdict, answering: &Voters| {
             let (mut storing, mut healthy): (Voters, Voters) = (there(answering), there(answering));
             // An objection may come from the very node that is to be removed, and ends with it.

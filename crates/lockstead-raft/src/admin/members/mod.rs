@@ -44,13 +44,11 @@ use std::sync::atomic::AtomicU64;
 use tokio::sync::Mutex;
 
 use crate::cluster::node::Node;
-use crate::cluster::vitals::VitalsPoll;
 use crate::locks::leader::LocalLeader;
 use crate::locks::requests::Requests;
 
 pub(crate) struct Members {
     node: Arc<Node>,
-    vitals: Arc<VitalsPoll>,
     leader: Arc<LocalLeader>,
     requests: Arc<Requests>,
     /// The lock that is held during a change or an upgrade, because openraft takes one membership change at a time.
@@ -60,12 +58,7 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub(crate) fn new(
-        node: Arc<Node>,
-        vitals: Arc<VitalsPoll>,
-        leader: Arc<LocalLeader>,
-        requests: Arc<Requests>,
-    ) -> Self {
-        Self { node, vitals, leader, requests, turn: Arc::default(), chosen_in_term: AtomicU64::new(0) }
+    pub(crate) fn new(node: Arc<Node>, leader: Arc<LocalLeader>, requests: Arc<Requests>) -> Self {
+        Self { node, leader, requests, turn: Arc::default(), chosen_in_term: AtomicU64::new(0) }
     }
 }

@@ -13,8 +13,9 @@ use openraft::{ChangeMembers, EntryPayload};
 
 use super::Members;
 use super::change::{Step, refuse};
-use crate::cluster::consensus::{Raft, Voters, member};
+use crate::cluster::consensus::{Raft, member};
 use crate::cluster::node::Node;
+use crate::cluster::quorum::Voters;
 use crate::types::{Member, Membership, TypeConfig};
 
 /// A change to ask openraft for, with what the quorum check needs to know about it.

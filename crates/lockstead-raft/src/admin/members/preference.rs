@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::Members;
 use super::change::CHANGE_TIME_MAX;
 use crate::cluster::consensus::{Term, member, voters_in_force};
+use crate::cluster::driver::can_take_over;
 use crate::cluster::node::Leader;
 use crate::host::millis;
 
@@ -69,7 +70,7 @@ impl Members {
             self.node.beat.next(LOOK_EVERY).await;
             let leader = Leader::known(&self.node.raft.server_metrics());
             probation.note_leader(leader.filter(|leader| self.is_preferred(leader.id)).map(|leader| leader.term));
-            let (candidates, length) = (self.candidates(), probation.length(self.vitals.sign_limit()));
+            let (candidates, length) = (self.candidates(), probation.length(self.node.grace_period()));
             healthy_since.retain(|candidate, _| candidates.contains(candidate));
             for candidate in candidates {
                 healthy_since.entry(candidate).or_insert_with(|| {
@@ -83,7 +84,7 @@ impl Members {
             }
             let best = healthy_since.iter().rev().find(|(_, since)| since.elapsed() >= length).map(|(best, _)| *best);
             if let Some(best) = best
-                && self.vitals.can_take_over(best.id, &self.vitals.verdict()).await
+                && can_take_over(&self.node, best.id, &self.node.verdict()).await
                 && self.candidates().contains(&best)
             {
                 probation.handovers += 1;
@@ -100,23 +101,27 @@ impl Members {
     }
 
     fn is_preferred(&self, id: NodeId) -> bool {
-        self.node.priorities.of(id) > self.node.priorities.of(self.node.id())
+        self.node.view().priority(id) > self.node.config.leader_priority
     }
 
     /// The voters to which this node should hand over. There are none unless it leads a settled membership.
     fn candidates(&self) -> Vec<Candidate> {
-        let (raft, priorities) = (&self.node.raft, &self.node.priorities);
+        let raft = &self.node.raft;
+        let sync_time = self.node.sync_time();
         let (Some(term), [voters]) = (Term::current(raft), &voters_in_force(raft)[..]) else { return Vec::new() };
         let term = term.number();
         let preferred: Vec<_> = voters.iter().copied().filter(|id| self.is_preferred(*id)).collect();
         if preferred.is_empty() || term == self.chosen_in_term.load(Ordering::SeqCst) || self.node.is_being_founded() {
             return Vec::new();
         }
-        let verdict = self.vitals.verdict();
-        let healthy = preferred.into_iter().filter(|id| verdict.trouble(*id).is_none() && self.vitals.is_willing(*id));
-        let candidate =
-            |id| Some(Candidate { priority: priorities.of(id), id, starts: member(raft, id)?.starts, term });
-        healthy.filter(|id| !self.vitals.has_slower_disk(*id)).filter_map(candidate).collect()
+        let verdict = self.node.verdict();
+        let healthy = preferred
+            .into_iter()
+            .filter(|id| verdict.trouble(*id).is_none() && self.node.view().is_willing(*id, self.node.now()));
+        let candidate = |id| {
+            Some(Candidate { starts: member(raft, id)?.starts, priority: self.node.view().priority(id), id, term })
+        };
+        healthy.filter(|id| !self.node.view().has_slower_disk(*id, sync_time)).filter_map(candidate).collect()
     }
 }
 

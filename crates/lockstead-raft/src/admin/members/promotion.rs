@@ -15,7 +15,7 @@ use super::change::{Step, refuse};
 use super::join::{CALL_TIME_MAX, refused};
 use crate::cluster::consensus::{Term, coming_voters, members};
 use crate::cluster::node::Leader;
-use crate::cluster::vitals::Trouble;
+use crate::cluster::view::Trouble;
 use crate::error::JoinError;
 use crate::transport::peer::{LinkError, PeerAnswer, PeerCall};
 
@@ -102,13 +102,13 @@ impl Members {
         let asked = others.iter().filter(|(id, _)| voters.contains(id));
         let answers = join_all(asked.map(async |(id, member)| (*id, &member.peer, dialer.is_there(*id, member).await)));
         if let Some((id, peer, _)) = answers.await.into_iter().find(|(.., is_there)| !is_there) {
-            let error = dialer.failure(id).map(|error| format!(" ({error})")).unwrap_or_default();
+            let error = self.node.view().dial_error(id).map(|error| format!(" ({error})")).unwrap_or_default();
             return Some(format!(
                 "it has no vote as long as node {id} does not answer at {peer}{error}: if that one is gone for good, \
                  remove it with lockstead member remove {id}"
             ));
         }
-        let verdict = self.vitals.verdict();
+        let verdict = self.node.verdict();
         // Founders catch up side by side, and need not wait for each other.
         let lasts = |trouble: &&Trouble| !matches!(trouble, Trouble::CatchingUp | Trouble::Silent);
         let (id, trouble) = voters.iter().find_map(|id| Some((*id, verdict.trouble(*id).filter(lasts)?)))?;

@@ -17,7 +17,6 @@ use tokio::time::Instant;
 use super::Members;
 use super::change::{Step, refuse};
 use crate::cluster::consensus::{Term, members};
-use crate::host::millis;
 
 const SILENCE_MIN: Duration = Duration::from_secs(30);
 
@@ -50,8 +49,7 @@ impl Members {
     }
 
     fn check_silent(&self, lost: NodeId, peer: &str) -> Step<()> {
-        let contact = self.node.contacts.get().get(&lost).copied();
-        if contact.is_some_and(|contact| contact.is_lost() && contact.age_ms() >= millis(SILENCE_MIN)) {
+        if self.node.view().lost_for(lost, Instant::now()).is_some_and(|silence| silence >= SILENCE_MIN) {
             return Ok(());
         }
         refuse(MemberRefusal::AddressInUse(format!(

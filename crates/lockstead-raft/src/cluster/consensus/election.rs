@@ -11,8 +11,8 @@
 //!    campaign together. So the turns after a vote without a winner use only the ids, and begin after a random delay.
 
 use std::cmp::Reverse;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_core::NodeId;
@@ -22,18 +22,17 @@ use openraft::errors::{Fatal, RaftError};
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use tokio::time::{Instant, sleep};
 
-use super::contact::Contacts;
 use super::known_commit::KnownCommit;
 use super::leader_contact::LeaderContact;
 use super::may_vote::MayVote;
-use super::priority::Priorities;
 use super::raft::{Raft, member};
 use super::roles::RoleChanges;
 use super::start_point::StartPoint;
-use super::timing::Timing;
+use crate::cluster::timing::Timing;
+use crate::cluster::view::PeerView;
 use crate::host::{Beat, Entropy};
 use crate::metrics::Recent;
-use crate::transport::peer::Dialer;
+use crate::transport::peer::lock;
 use crate::types::{CommittedLeaderId, LogId, TypeConfig, Vote};
 
 const LOG: &str = "lockstead_raft::consensus::election";
@@ -57,12 +56,10 @@ pub(crate) struct Elections {
     pub(crate) leader_contact: LeaderContact,
     pub(crate) may_vote: MayVote,
     pub(crate) known_commit: KnownCommit,
-    pub(crate) contacts: Contacts,
-    pub(crate) dialer: Dialer,
+    pub(crate) view: Arc<Mutex<PeerView>>,
     pub(crate) sync_time: Recent,
     pub(crate) start_point: StartPoint,
     pub(crate) stand_back: StandBack,
-    pub(crate) priorities: Priorities,
     pub(crate) entropy: Arc<dyn Entropy>,
 }
 
@@ -193,7 +190,7 @@ impl Elections {
     fn campaign_position(&self, vote: &Vote) -> (u32, u32) {
         let is_voter = |id: NodeId| self.raft.voter_ids().any(|voter| voter == id);
         let has_led = |id: NodeId| vote.committed && id == vote.leader_id.voted_for;
-        let priority = |id: NodeId| if has_no_winner(vote) { 0 } else { self.priorities.of(id) };
+        let priority = |id: NodeId| if has_no_winner(vote) { 0 } else { lock(&self.view).priority(id) };
         let order = |id: NodeId| (!is_voter(id), has_led(id), Reverse(priority(id)), id);
         let own = order(*self.raft.node_id());
         self.raft.voter_ids().fold((0, 0), |(position, all), id| (position + u32::from(order(id) < own), all + 1))
@@ -201,7 +198,8 @@ impl Elections {
 
     /// The usual round trip to a voter, unless it is lost. The last round trips of a lost voter were often slow.
     fn round_trip(&self, id: NodeId) -> Option<Duration> {
-        (!self.contacts.is_lost(id)).then(|| self.dialer.round_trip(id).usual())
+        let view = lock(&self.view);
+        (!view.is_lost(id)).then(|| view.round_trip(id))
     }
 
     /// The node that has led last, unless an election has begun since.
@@ -226,12 +224,13 @@ impl Elections {
 
     fn reason(&self) -> String {
         let voters = self.raft.voter_ids().count();
-        let lost: Vec<_> = self.raft.voter_ids().filter(|id| self.contacts.is_lost(*id)).collect();
+        let lost: Vec<_> = self.raft.voter_ids().filter(|id| lock(&self.view).is_lost(*id)).collect();
         let (round_trip, sync) = (self.round_trip_to_quorum(), self.sync_time.usual());
         let measured = format!("round trip {} ms, sync {} ms", round_trip.as_millis(), sync.as_millis());
         if 2 * lost.len() >= voters {
             let addresses: Vec<_> = lost.iter().filter_map(|id| Some(member(&self.raft, *id)?.peer)).collect();
-            let errors = lost.iter().filter_map(|id| Some(format!(". Node {id}: {}", self.dialer.failure(*id)?)));
+            let errors =
+                lost.iter().filter_map(|id| Some(format!(". Node {id}: {}", lock(&self.view).dial_error(*id)?)));
             let (addresses, errors) = (addresses.join(", "), errors.collect::<String>());
             format!("there is no quorum, because nodes {lost:?} of {voters} voters don't answer ({addresses}){errors}")
         } else if let Some(doubt) = self.may_vote.doubt() {

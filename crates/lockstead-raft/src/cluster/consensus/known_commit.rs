@@ -36,8 +36,8 @@ impl KnownCommit {
         if self.start_point.index().is_some() {
             return Ok(());
         }
-        let answer = self.links.ask(id, member, PeerCall::Signs, self.time_max, pending()).await?;
-        if let PeerAnswer::Signs(signs) = answer {
+        let answer = self.links.ask(id, member, PeerCall::Progress, self.time_max, pending()).await?;
+        if let PeerAnswer::Progress(signs) = answer {
             self.highest.send_modify(|highest| *highest = (signs.applied, id).max(*highest));
         }
         Ok(())

@@ -3,13 +3,9 @@
 //! - `raft` starts openraft and reads its membership.
 //! - `roles` tells of changes to the leader and the membership.
 //! - `port` passes Raft's messages from other nodes to openraft.
-//! - `timing` derives the timeouts between nodes from `--election-ms`.
 //! - `election` sends heartbeats and starts elections.
-//! - `priority` keeps the members' `--leader-priority`.
 //! - `pause` pauses the heartbeats of a leader without a quorum.
 //! - `leader_contact` measures how long the leader has been silent.
-//! - `contact` probes the other members, and logs when one is lost or back.
-//! - `quorum` finds the voters that answer a leader now, and checks whether they are a quorum.
 //! - `start_point` notes what was committed before this process started.
 //! - `term` follows one term in which this node leads.
 //! - `may_vote` lets this node vote only while the other voters accept its identity.
@@ -18,7 +14,6 @@
 //! - `complaints` limits the log lines about peers that refuse this node's connection.
 
 mod complaints;
-mod contact;
 mod divergence;
 mod election;
 mod known_commit;
@@ -26,15 +21,11 @@ mod leader_contact;
 mod may_vote;
 mod pause;
 mod port;
-mod priority;
-mod quorum;
 mod raft;
 mod roles;
 mod start_point;
 mod term;
-mod timing;
 
-pub(crate) use contact::{Contacts, members, silent};
 pub(crate) use divergence::{Divergence, Finding};
 pub(crate) use election::{Elections, StandBack, resign};
 pub(crate) use known_commit::KnownCommit;
@@ -42,10 +33,10 @@ pub(crate) use leader_contact::LeaderContact;
 pub(crate) use may_vote::{MayVote, MayVoteTask};
 pub(crate) use pause::heartbeat_pause;
 pub(crate) use port::RaftHandle;
-pub(crate) use priority::Priorities;
-pub(crate) use quorum::{Voters, answering, are_quorums, coming_voters, voters_in_force, warning_about};
-pub(crate) use raft::{Raft, has_members, last_quorum_ack, member, membership_id, raft_config, start_raft};
+pub(crate) use raft::{
+    Raft, answering, coming_voters, has_members, last_quorum_ack, member, members, membership_id, raft_config,
+    start_raft, voters_in_force,
+};
 pub(crate) use roles::RoleChanges;
 pub(crate) use start_point::StartPoint;
 pub(crate) use term::{Term, TermEnd, TermLost};
-pub(crate) use timing::{SLOW_SYNC, Timing};

@@ -11,7 +11,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 
 use super::raft::{Raft, is_sole_voter};
-use super::timing::Timing;
+use crate::cluster::timing::Timing;
 use crate::transport::peer::{Pause, lock};
 
 /// Tells whether this leader's heartbeats pause now. It does not hold on to `raft`, whose network keeps it.

@@ -1,4 +1,4 @@
-//! The configuration and start of openraft, and accessors for its effective membership.
+//! The configuration and start of openraft, and accessors for its membership and its followers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,8 +7,10 @@ use lockstead_api::MembershipId;
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Config, Instant as _, SnapshotPolicy};
+use tokio::time::{Instant, timeout};
 
-use super::timing::Timing;
+use crate::cluster::quorum::Voters;
+use crate::cluster::timing::Timing;
 use crate::host::millis;
 use crate::storage::store::{LogStore, StateMachine};
 use crate::transport::peer::PeerNetworkFactory;
@@ -23,6 +25,50 @@ pub(crate) fn has_members(membership: &StoredMembership) -> bool {
 /// Looks a member up in this node's effective membership, which may not be committed yet.
 pub(crate) fn member(raft: &Raft, node_id: NodeId) -> Option<Member> {
     raft.server_metrics().borrow_watched().membership_config.membership().get_node(&node_id).cloned()
+}
+
+/// Returns the voters of the effective membership (two sets while it is joint), and all members except this node.
+pub(crate) fn members(raft: &Raft) -> (Vec<Voters>, Vec<(NodeId, Member)>) {
+    let metrics = raft.server_metrics();
+    let metrics = metrics.borrow_watched();
+    let membership = metrics.membership_config.membership();
+    let others = membership.nodes().filter(|(id, _)| *id != raft.node_id());
+    (membership.get_joint_config().clone(), others.map(|(id, member)| (*id, member.clone())).collect())
+}
+
+/// The voters of the effective membership. There are two sets while it is joint.
+pub(crate) fn voters_in_force(raft: &Raft) -> Vec<Voters> {
+    raft.server_metrics().borrow_watched().membership_config.get_joint_config().clone()
+}
+
+/// The voters after any change that is under way has finished.
+pub(crate) fn coming_voters(raft: &Raft) -> Voters {
+    voters_in_force(raft).pop().unwrap_or_default()
+}
+
+/// Collects the nodes that answer this leader after the call, including the leader itself. Returns as soon as they are
+/// `enough`, or after `time_max`.
+pub(crate) async fn answering(raft: &Raft, time_max: Duration, enough: impl Fn(&Voters) -> bool) -> Voters {
+    let asked_at = Instant::now();
+    let mut metrics = raft.metrics();
+    let mut answering = Voters::new();
+    let until_enough = async {
+        loop {
+            {
+                let metrics = metrics.borrow_watched();
+                let heard = metrics.heartbeat.iter().flatten();
+                let fresh = heard.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < asked_at.elapsed()));
+                answering.extend(fresh.map(|(id, _)| *id));
+                answering.insert(metrics.id);
+            }
+            if enough(&answering) || metrics.changed().await.is_err() {
+                return;
+            }
+        }
+    };
+    // A timeout is no error: the caller gets the nodes that have answered by then.
+    let _in_time = timeout(time_max, until_enough).await;
+    answering
 }
 
 /// The log id of a membership, or `None` if the node has no membership yet.

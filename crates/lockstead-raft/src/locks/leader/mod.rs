@@ -25,7 +25,6 @@ pub(crate) use self::restating::RestatingRule;
 use self::task::LeaderTask;
 use crate::cluster::consensus::{Term, TermEnd, resign};
 use crate::cluster::node::Node;
-use crate::cluster::vitals::VitalsPoll;
 use crate::error::StopReason;
 use crate::storage::identity::Identity;
 
@@ -35,7 +34,6 @@ const LOG: &str = "lockstead_raft::leader";
 pub(crate) struct Leading {
     pub(crate) node: Arc<Node>,
     pub(crate) quorum: Box<dyn Quorum>,
-    pub(crate) vitals: Arc<VitalsPoll>,
     pub(crate) restating: RestatingRule,
 }
 

@@ -36,8 +36,8 @@ use super::queue::{Decision, Delivery, Inbox};
 use super::quorum::{Confirmation, Proposal, Quorum, Verdict};
 use super::restating::RestatingRule;
 use crate::cluster::consensus::{Term, TermEnd, TermLost};
+use crate::cluster::driver::learn_cluster_time;
 use crate::cluster::node::Node;
-use crate::cluster::vitals::VitalsPoll;
 use crate::host::{ClockPair, StallPoint, Tokens};
 
 const LOG: &str = "lockstead_raft::leader::task";
@@ -52,7 +52,6 @@ const LEASE_GAP_MIN: Duration = Duration::from_millis(300);
 pub(crate) struct LeaderTask<'a> {
     node: &'a Node,
     quorum: &'a dyn Quorum,
-    vitals: &'a VitalsPoll,
     restating: &'a RestatingRule,
     /// The most lease time that can pass between two acknowledgements by a quorum.
     gap_max: Duration,
@@ -103,14 +102,14 @@ impl<'a> LeaderTask<'a> {
         term.while_leading(node.until_founded()).await?;
         // API keys are checked only with TLS, so only then must the task learn cluster time first.
         if node.config.tls.is_some() {
-            term.while_leading(leading.vitals.learn_cluster_time()).await?;
+            term.while_leading(learn_cluster_time(&leading.node)).await?;
         }
         term.check()?;
         Ok(Self::start(leading, term, inbox))
     }
 
     fn start(leading: &'a Leading, term: Term, inbox: Inbox) -> Self {
-        let Leading { node, quorum, vitals, restating } = leading;
+        let Leading { node, quorum, restating } = leading;
         let clocks = node.host.clock.elapsed();
         let base = quorum.committed_time();
         let config = &node.config;
@@ -133,7 +132,6 @@ impl<'a> LeaderTask<'a> {
             clock: LeaseClock::start(base, 0, gap_max_us),
             node,
             quorum: &**quorum,
-            vitals,
             restating,
             gap_max,
             tick,
@@ -213,7 +211,7 @@ impl<'a> LeaderTask<'a> {
     fn decide_once(&mut self) -> Result<Round, TermLost> {
         let lease = self.read_lease_time();
         let lease_latest = self.clock.latest(self.elapsed_us).max(lease);
-        let now = Now { lease, lease_latest, local: self.node.local_clock.now(), wall: self.vitals.cluster_time() };
+        let now = Now { lease, lease_latest, local: self.node.local_clock.now(), wall: self.node.cluster_time() };
         let tick_due = self.flights.oldest_entry_age().is_none() && self.last_applied_at.elapsed() >= self.tick;
         let Self { node, restating, arbiter, tokens, term, .. } = self;
         node.machine.with(|state| {

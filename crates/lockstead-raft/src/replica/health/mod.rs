@@ -20,7 +20,6 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::cluster::node::Node;
-use crate::cluster::vitals::VitalsPoll;
 use crate::error::StopReason;
 use crate::locks::leader::LocalLeader;
 use crate::locks::requests::Requests;
@@ -31,7 +30,6 @@ const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct Health {
     node: Arc<Node>,
-    vitals: Arc<VitalsPoll>,
     leader: Arc<LocalLeader>,
     requests: Arc<Requests>,
     /// The moment at which the last successful probe began.
@@ -41,14 +39,9 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    pub(crate) fn new(
-        node: Arc<Node>,
-        vitals: Arc<VitalsPoll>,
-        leader: Arc<LocalLeader>,
-        requests: Arc<Requests>,
-    ) -> Self {
+    pub(crate) fn new(node: Arc<Node>, leader: Arc<LocalLeader>, requests: Arc<Requests>) -> Self {
         let (last_success, was_ready) = (watch::Sender::new(None), AtomicBool::new(false));
-        Self { node, vitals, leader, requests, last_success, started: Instant::now(), was_ready }
+        Self { node, leader, requests, last_success, started: Instant::now(), was_ready }
     }
 
     /// Stops the node when its data is lost. An idle node would find that out only at its next write.

@@ -9,7 +9,7 @@ use lockstead_core::{Caller, Get, LockKey, LockName, Op};
 use tokio::time::{Instant, sleep};
 
 use super::Health;
-use crate::cluster::vitals::Trouble;
+use crate::cluster::view::{PeerView, Trouble};
 use crate::error::NotReady;
 
 /// The pause after a probe that failed.
@@ -40,7 +40,7 @@ impl Health {
             return Err(NotReady::CatchingUp);
         }
         // Without a healthy majority, a load balancer would drop a cluster that may still serve.
-        let verdict = self.vitals.verdict();
+        let verdict = self.node.verdict();
         let trouble = self.own_trouble(&verdict).filter(|_| verdict.has_quorum());
         // A hung disk also keeps a node from following a new leader. Other troubles come after the lack of a leader.
         if let Some(trouble @ Trouble::Disk { .. }) = trouble {
@@ -70,7 +70,7 @@ impl Health {
         if self.was_ready.load(Ordering::SeqCst) {
             return Ok(());
         }
-        let unproven = self.vitals.unproven_links();
+        let unproven = self.node.assess(PeerView::unproven_links);
         if !unproven.is_empty() {
             let names = self.node.all_named(&unproven);
             return Err(NotReady::Unhealthy(format!("it still waits for connections to and from {names}")));
@@ -87,7 +87,7 @@ impl Health {
     /// Whether no probe has succeeded for longer than the slowest election takes, while another node may have a leader.
     pub(crate) fn has_lost_leader(&self) -> bool {
         let unserved = self.last_success.borrow().unwrap_or(self.started).elapsed();
-        unserved > self.node.timing.heartbeat_pause() && !self.vitals.nobody_leads()
+        unserved > self.node.timing.heartbeat_pause() && !self.node.nobody_leads()
     }
 
     /// Probes whether requests that come to this node are decided, until the future is dropped.

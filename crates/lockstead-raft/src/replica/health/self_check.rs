@@ -12,8 +12,10 @@ use futures::future::join;
 use tokio::time::{Instant, timeout};
 
 use super::Health;
-use crate::cluster::consensus::{Term, Voters, answering, are_quorums, resign};
-use crate::cluster::vitals::{Trouble, Unanswered, Verdict};
+use crate::cluster::consensus::{Term, answering, resign};
+use crate::cluster::driver::{Unanswered, others_can_elect};
+use crate::cluster::quorum::{Voters, are_quorums};
+use crate::cluster::view::{Trouble, Verdict};
 use crate::host::Beat;
 use crate::storage::store::Machine;
 
@@ -60,7 +62,7 @@ impl Health {
     pub(crate) async fn keep_checking(self: Arc<Self>) {
         let (mut logged, mut back_off, mut stayed_at) = (None, BackOff::new(), None::<Instant>);
         loop {
-            let (verdict, limit) = (self.vitals.verdict(), self.vitals.sign_limit());
+            let (verdict, limit) = (self.node.verdict(), self.node.grace_period());
             let (trouble, is_spared) = (self.own_trouble(&verdict), self.is_spared(&verdict));
             // A node that is cut off sees no trouble of its own, but has not recovered.
             if trouble.is_some() || (verdict.leader.is_some() && verdict.trouble(self.node.id()).is_none()) {
@@ -119,7 +121,7 @@ impl Health {
     async fn can_be_replaced(&self, verdict: &Verdict) -> bool {
         let commits = self.own_trouble(verdict).is_some_and(Trouble::is_of_link);
         let can_elect =
-            self.vitals.others_can_elect(verdict, if commits { Unanswered::Fails } else { Unanswered::Passes });
+            others_can_elect(&self.node, verdict, if commits { Unanswered::Fails } else { Unanswered::Passes });
         let enough = |answering: &Voters| are_quorums(&verdict.voters, &(answering & &verdict.able_voters));
         let (answering, can_elect) =
             join(answering(&self.node.raft, self.node.timing.answer(), enough), can_elect).await;
@@ -131,7 +133,7 @@ impl Health {
         let (raft, time_max) = (&self.node.raft, self.node.timing.answer());
         let Some(term) = Term::current(raft) else { return false };
         // The entry may have committed meanwhile.
-        let verdict = self.vitals.verdict();
+        let verdict = self.node.verdict();
         let Some(trouble) = self.own_trouble(&verdict).filter(|_| self.has_to_give_way(&verdict)) else { return false };
         tracing::warn!(target: LOG, "this node gives up leadership, because {trouble}");
         self.node.stand_back.set(true);

@@ -2,7 +2,6 @@
 
 use lockstead_api::{ClusterAnswer, TailBody};
 use lockstead_core::NodeId;
-use openraft::async_runtime::WatchReceiver as _;
 
 use super::Health;
 use crate::cluster::consensus::membership_id;
@@ -12,7 +11,8 @@ use crate::types::LogId;
 impl Health {
     /// This node's view of the cluster. An empty node passes the `founder` that it names.
     pub(crate) fn view(&self, founder: Option<NodeId>) -> ClusterAnswer {
-        let metrics = self.node.raft.metrics().borrow_watched().clone();
+        let (metrics, leader, members) =
+            self.node.assess(|view, own| (own.raft.clone(), own.active_leader, view.members(own)));
         let (time, no_grant_before, founders, live_records, cooldowns, snapshot) = self.node.machine.with(|state| {
             let table = &state.table;
             let (time, no_grant_before, founders) = (table.time(), table.no_grant_before(), table.founders());
@@ -27,8 +27,6 @@ impl Health {
         });
         let waits = Some(&self.node.metrics.waits).filter(|_| metrics.state.is_leader());
         let (tail_entries, tail_bytes) = self.node.log.tail_stats();
-        let leader = metrics.current_leader.filter(|leader| self.node.is_active(*leader));
-        let members = self.node.members(&metrics, leader);
         ClusterAnswer {
             // A founder that was interrupted has a cluster id but no cluster yet, so the id is not shown.
             cluster_id: self.node.cluster_id().filter(|_| self.node.knows_members()).map(|id| id.to_string()),
@@ -41,7 +39,7 @@ impl Health {
             committed: metrics.local_committed.as_ref().map_or(0, LogId::index),
             applied: metrics.last_applied.as_ref().map_or(0, LogId::index),
             lease_ms: time.0,
-            failures_tolerated: self.vitals.verdict().failures_tolerated(),
+            failures_tolerated: self.node.verdict().failures_tolerated(),
             snapshot,
             tail: TailBody { entries: tail_entries, bytes: tail_bytes },
             live_records,

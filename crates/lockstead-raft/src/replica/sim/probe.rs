@@ -33,11 +33,11 @@ impl Probe<'_> {
     }
 
     pub fn has_lost(&self, member: NodeId) -> bool {
-        self.0.node.contacts.is_lost(member)
+        self.0.node.view().is_lost(member)
     }
 
     pub fn add_round_trip(&self, member: NodeId, round_trip: Duration) {
-        self.0.node.dialer.round_trip(member).add(round_trip);
+        self.0.node.view().note_round_trip(member, round_trip);
     }
 
     pub fn log_bytes(&self) -> u64 {

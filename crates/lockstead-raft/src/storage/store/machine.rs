@@ -115,11 +115,7 @@ impl StateMachine {
         known.or_else(|| {
             let found = self.log.log_id_at(index);
             found
-                .inspect_err(|error| {
-                    tracing::error!(
-                target: LOG,
-                %error, index, "the log cannot be read")
-                })
+                .inspect_err(|error| tracing::error!(target: LOG, %error, index, "the log cannot be read"))
                 .ok()
                 .flatten()
         })

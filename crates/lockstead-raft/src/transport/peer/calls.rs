@@ -44,7 +44,7 @@ pub(crate) enum PeerCall {
     /// Asks the leader to restate every live record.
     Restate,
     /// Asks a node whether it could lead.
-    Fitness,
+    Eligibility,
     /// Asks the leader for the log index that a linearizable read has to wait for.
     ReadPoint,
     /// Asks the leader for a list of the waiters.
@@ -57,11 +57,11 @@ pub(crate) enum PeerCall {
     /// Asks a node to mark its directory with this level.
     Mark(Level),
     /// Asks a node for its wall clock and its health.
-    Vitals,
+    Status,
     /// As `Lock`, for a request of level 2 or higher.
     Lock2(Caller, Op),
-    /// Asks a node for the signs of its health.
-    Signs,
+    /// Asks a node for the progress of its log, and the state of its links.
+    Progress,
     /// Asks a node for a part of its encoded history.
     History {
         /// The history must reach to this log index at least.
@@ -76,7 +76,7 @@ pub(crate) enum PeerCall {
     /// Asks the leader for the vote of a newcomer. Unlike an operator, that gets it only while all voters are healthy.
     Promote(NodeId),
     /// Asks a node how much it should lead.
-    Standing,
+    Priority,
     /// As `Lock4`, for several requests of one caller. None of them may wait, because they are answered together.
     Locks(Caller, Vec<(Op, Vec<OpExtra>)>),
     /// As `Waits`, for one caller and with who blocks whom.
@@ -183,15 +183,15 @@ impl PeerCall {
             | Self::Change(_)
             | Self::Record { .. }
             | Self::Restate
-            | Self::Fitness
+            | Self::Eligibility
             | Self::ReadPoint
             | Self::Waits { .. } => Level::ONE,
-            Self::Raise(_) | Self::Mark(_) | Self::Vitals => Level::TWO,
+            Self::Raise(_) | Self::Mark(_) | Self::Status => Level::TWO,
             Self::Lock2(_, op) => op.level().max(Level::TWO),
-            Self::Signs | Self::History { .. } => Level::THREE,
+            Self::Progress | Self::History { .. } => Level::THREE,
             Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
             Self::Locks(_, ops) => ops.iter().map(|(op, _)| op.level()).fold(Level::FOUR, Level::max),
-            Self::Dial(_) | Self::Promote(_) | Self::Standing | Self::Queues(_) | Self::Top(_) | Self::Script(_) => {
+            Self::Dial(_) | Self::Promote(_) | Self::Priority | Self::Queues(_) | Self::Top(_) | Self::Script(_) => {
                 Level::FOUR
             }
             Self::Chains(_) | Self::Refusals(_) => Level::FIVE,
@@ -243,7 +243,7 @@ pub(crate) enum PeerAnswer {
     /// Every live record was restated.
     Restated(Restated),
     /// Whether the node could lead.
-    Fitness(Fitness),
+    Eligibility(EligibilityReport),
     /// The node does not lead; nothing was changed.
     NotLeader,
     /// No quorum answered this leader in time; nothing was changed.
@@ -262,7 +262,7 @@ pub(crate) enum PeerAnswer {
     /// The cluster was raised to the level, or the directory was marked with it.
     AtLevel,
     /// The node's wall clock and health.
-    Vitals(Vitals),
+    Status(StatusReport),
     /// As `Decided`, for an outcome of level 2 or higher. Such outcomes don't occur in a cluster with an older node.
     Decided2 {
         /// The leader's decision.
@@ -270,8 +270,8 @@ pub(crate) enum PeerAnswer {
         /// As in `Decided`.
         waited_ms: u64,
     },
-    /// The signs of the node's health.
-    Signs(Signs),
+    /// The progress of the node's log, and the state of its links.
+    Progress(ProgressReport),
     /// A part of the node's history, which is empty after the last. `None` if the history doesn't reach far enough yet.
     History(Option<Vec<u8>>),
     /// The node has dialed the member.
@@ -280,7 +280,7 @@ pub(crate) enum PeerAnswer {
         answers: bool,
     },
     /// How much the node should lead.
-    Standing(Standing),
+    Priority(PriorityReport),
     /// What became of each request of a [`PeerCall::Locks`].
     Each(Vec<Forwarded>),
     /// The report on the queues.
@@ -379,7 +379,7 @@ pub(crate) struct Restated {
 
 /// A node's report on whether it could lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fitness {
+pub(crate) struct EligibilityReport {
     /// It has replayed enough of the log to serve reads from its table.
     pub(crate) complete: bool,
     /// It may vote and stand for election: a peer has accepted its start, and none doubts its identity.
@@ -388,7 +388,7 @@ pub(crate) struct Fitness {
 
 /// A node's report on how much it should lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Standing {
+pub(crate) struct PriorityReport {
     /// Its `--leader-priority`.
     pub(crate) priority: u64,
     /// It neither stops, nor leaves elections to the others because of its health.
@@ -397,7 +397,7 @@ pub(crate) struct Standing {
 
 /// A node's wall clock and health.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Vitals {
+pub(crate) struct StatusReport {
     /// Its own wall clock.
     pub(crate) wall: WallTime,
     /// The median of the voters' wall clocks, if it knows three or more.
@@ -410,7 +410,7 @@ pub(crate) struct Vitals {
 
 /// A node's report on its progress. The node that reads it decides what is too slow.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Signs {
+pub(crate) struct ProgressReport {
     /// How long its process has run.
     pub(crate) up_ms: u64,
     /// How long the oldest change of its log has waited for the disk.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_core::{ClusterId, Incarnation, Level, NodeId};
@@ -14,9 +14,8 @@ use super::frame::Connection;
 use super::hello::{
     Advertised, Hello, HelloAnswer, NodeCard, PROTOCOL, Purpose, RefusedWhy, VERSION, Welcome, check_level,
 };
-use super::starts::{PeerProcess, SeenStarts, lock};
+use super::starts::{PeerProcess, SeenStarts};
 use crate::host::{Bounds, Host};
-use crate::metrics::Recent;
 use crate::transport::tls::Tls;
 use crate::types::Member;
 
@@ -29,7 +28,18 @@ const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
 const PADDING_BYTES: usize = 2_048;
 
 type ClusterSource = dyn Fn() -> Option<ClusterId> + Send + Sync;
-type OnVerdict = dyn Fn(NodeId, PeerVerdict<'_>) + Send + Sync;
+type OnEvent = dyn Fn(NodeId, DialEvent<'_>) + Send + Sync;
+
+/// A fact that a dial has shown about a member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DialEvent<'a> {
+    /// The member has accepted or refused this node.
+    Verdict(PeerVerdict<'a>),
+    /// A probe has measured this round trip.
+    RoundTrip(Duration),
+    /// The dial has ended, with this error if it failed.
+    Ended(Option<&'a DialError>),
+}
 
 /// What a member says of this node, each time that it is dialed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,13 +80,8 @@ struct Parts {
     card: NodeCard,
     cluster: Box<ClusterSource>,
     routes: BTreeMap<NodeId, String>,
-    on_verdict: Box<OnVerdict>,
+    on_event: Box<OnEvent>,
     seen: SeenStarts,
-    round_trips: Mutex<BTreeMap<NodeId, Recent>>,
-    /// See [`Dialer::refusal`].
-    refusals: Mutex<BTreeMap<NodeId, String>>,
-    /// See [`Dialer::failure`].
-    failures: Mutex<BTreeMap<NodeId, String>>,
     dial_time_max: Duration,
     tls: Option<Tls>,
     /// See [`Dialer::require`].
@@ -104,7 +109,7 @@ pub(crate) enum DialError {
 
 impl DialError {
     /// The reason, if somebody answered and one side refused the other.
-    fn refusal(&self) -> Option<String> {
+    pub(crate) fn refusal(&self) -> Option<String> {
         match self {
             Self::Refused { text, .. } | Self::Stranger(text) => Some(text.clone()),
             // TLS reports a certificate that it refuses in this way.
@@ -115,34 +120,21 @@ impl DialError {
 
 impl Dialer {
     /// `cluster` tells the lineage of this node at the moment; `routes` are addresses that go before those of the
-    /// membership; `on_verdict` is told what each member says of this node when it is dialed; `election` is the
+    /// membership; `on_event` is told what each dial shows about a member; `election` is the
     /// election timeout. With `tls`, only who proves to be a node is greeted.
     pub(crate) fn new(
         host: Host,
         card: NodeCard,
         cluster: impl Fn() -> Option<ClusterId> + Send + Sync + 'static,
         routes: BTreeMap<NodeId, String>,
-        on_verdict: impl Fn(NodeId, PeerVerdict<'_>) + Send + Sync + 'static,
+        on_event: impl Fn(NodeId, DialEvent<'_>) + Send + Sync + 'static,
         election: Duration,
         tls: Option<Tls>,
     ) -> Self {
-        let (cluster, on_verdict) = (Box::new(cluster), Box::new(on_verdict));
+        let (cluster, on_event) = (Box::new(cluster), Box::new(on_event));
         let dial_time_max = election.max(DIAL_TIME_MIN);
         let (seen, level_min) = (SeenStarts::default(), AtomicU8::new(Level::ONE.0));
-        Self(Arc::new(Parts {
-            round_trips: Mutex::default(),
-            refusals: Mutex::default(),
-            failures: Mutex::default(),
-            host,
-            card,
-            cluster,
-            routes,
-            on_verdict,
-            seen,
-            dial_time_max,
-            tls,
-            level_min,
-        }))
+        Self(Arc::new(Parts { host, card, cluster, routes, on_event, seen, dial_time_max, tls, level_min }))
     }
 
     /// From now on, a node that is too old for this level can only be probed.
@@ -169,33 +161,6 @@ impl Dialer {
         &self.0.host.bounds
     }
 
-    /// The last round trips to a member, measured by probes.
-    pub(crate) fn round_trip(&self, node_id: NodeId) -> Recent {
-        lock(&self.0.round_trips).entry(node_id).or_default().clone()
-    }
-
-    /// The reason why a connection to a member was refused, by either side, if none was opened since. A node that is
-    /// refused often exits, so the reason outlasts its silence.
-    pub(crate) fn refusal(&self, node_id: NodeId) -> Option<String> {
-        lock(&self.0.refusals).get(&node_id).cloned()
-    }
-
-    /// The error of the last dial to a member, if that failed.
-    pub(crate) fn failure(&self, node_id: NodeId) -> Option<String> {
-        lock(&self.0.failures).get(&node_id).cloned()
-    }
-
-    fn note_outcome<T>(&self, node_id: NodeId, dialed: &Result<T, DialError>) {
-        let (mut refusals, mut failures) = (lock(&self.0.refusals), lock(&self.0.failures));
-        if let Err(error) = dialed {
-            refusals.extend(error.refusal().map(|why| (node_id, why)));
-            failures.insert(node_id, error.to_string());
-        } else {
-            refusals.remove(&node_id);
-            failures.remove(&node_id);
-        }
-    }
-
     /// Opens a connection to a member.
     pub(super) async fn dial(
         &self,
@@ -207,15 +172,19 @@ impl Dialer {
         let to = (target, member.incarnation);
         let dialed = self.dial_at(self.address(target, member), Some(to), purpose, time_max).await;
         match &dialed {
-            Ok((_, welcome)) => (self.0.on_verdict)(target, PeerVerdict::Welcome(welcome.known.as_ref())),
-            Err(DialError::Refused { why, text }) => (self.0.on_verdict)(target, PeerVerdict::Refused(*why, text)),
+            Ok((_, welcome)) => {
+                (self.0.on_event)(target, DialEvent::Verdict(PeerVerdict::Welcome(welcome.known.as_ref())));
+            }
+            Err(DialError::Refused { why, text }) => {
+                (self.0.on_event)(target, DialEvent::Verdict(PeerVerdict::Refused(*why, text)));
+            }
             Err(DialError::Io(_) | DialError::Stranger(_)) => {}
         }
         let met = dialed.and_then(|(mut connection, welcome)| {
             connection.met(self.meet(welcome.card, member)?);
             Ok(connection)
         });
-        self.note_outcome(target, &met);
+        (self.0.on_event)(target, DialEvent::Ended(met.as_ref().err()));
         met
     }
 
@@ -240,7 +209,7 @@ impl Dialer {
     pub(crate) async fn version_of(&self, target: NodeId, member: &Member, time_max: Duration) -> Option<String> {
         let to = Some((target, member.incarnation));
         let probed = self.dial_at(self.address(target, member), to, Purpose::Probe, time_max).await;
-        self.note_outcome(target, &probed);
+        (self.0.on_event)(target, DialEvent::Ended(probed.as_ref().err()));
         probed.ok().map(|(_, welcome)| welcome.version)
     }
 
@@ -332,7 +301,7 @@ impl Dialer {
                 connection.level = Level::announced_in(&welcome.version);
                 // Other hellos may wait for a disk, or for a probe of this node.
                 if let (Purpose::Probe, Some((node_id, _))) = (purpose, to) {
-                    self.round_trip(node_id).add(sent.elapsed());
+                    (self.0.on_event)(node_id, DialEvent::RoundTrip(sent.elapsed()));
                 }
                 connection.trust();
                 Ok((connection, welcome))
@@ -360,10 +329,13 @@ fn check_cluster(mine: Option<ClusterId>, theirs: Option<ClusterId>, purpose: Pu
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Mutex;
+
     use tokio::net::TcpListener;
 
     use super::*;
     use crate::transport::peer::fakes::{FakeNode, card, dialer, member_at, serve, welcome};
+    use crate::transport::peer::lock;
 
     const HOME: ClusterId = ClusterId(7);
 
@@ -407,9 +379,12 @@ mod tests {
     async fn what_a_member_says_of_this_node_is_told() {
         let told = Arc::new(Mutex::new(Vec::new()));
         let record = told.clone();
-        let on_verdict = move |id, verdict: PeerVerdict<'_>| lock(&record).push(format!("{id} {verdict:?}"));
-        let dialer =
-            Dialer::new(Host::real(), card(1), || Some(HOME), BTreeMap::new(), on_verdict, Duration::ZERO, None);
+        let on_event = move |id, event: DialEvent<'_>| {
+            if let DialEvent::Verdict(verdict) = event {
+                lock(&record).push(format!("{id} {verdict:?}"));
+            }
+        };
+        let dialer = Dialer::new(Host::real(), card(1), || Some(HOME), BTreeMap::new(), on_event, Duration::ZERO, None);
         let answer = HelloAnswer::Refused { why: RefusedWhy::OldStart, text: "old".to_owned() };
         dial_one_that_answers(&dialer, answer).await.unwrap_err();
         dial_one_that_answers(&dialer, HelloAnswer::Welcome(welcome(Some(HOME), card(2)))).await.unwrap();

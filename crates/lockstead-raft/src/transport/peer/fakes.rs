@@ -24,7 +24,7 @@ use super::hello::{Advertised, NodeCard, VERSION, Welcome};
 use super::server::{PeerServer, RaftPort};
 use super::starts::{Position, SeenStarts};
 use super::wire::VoteCall;
-use super::{Fitness, PeerAnswer, PeerCall, PeerService, lock};
+use super::{EligibilityReport, PeerAnswer, PeerCall, PeerService, lock};
 use crate::host::{Host, Socket};
 use crate::types::{LogId, Member, Snapshot, TypeConfig, Vote};
 
@@ -261,7 +261,7 @@ impl PeerService for FakeNode {
                 let _given_up = GivenUp(self);
                 pending().await
             }
-            _ => PeerAnswer::Fitness(Fitness { complete: true, votes: false }),
+            _ => PeerAnswer::Eligibility(EligibilityReport { complete: true, votes: false }),
         }
     }
 

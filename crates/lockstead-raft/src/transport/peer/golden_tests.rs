@@ -24,7 +24,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::call_server::{LinkAnswer, LinkCall};
-use super::calls::{Fitness, NoDecision, PeerAnswer, PeerCall, Restated, SentCall};
+use super::calls::{EligibilityReport, NoDecision, PeerAnswer, PeerCall, Restated, SentCall};
 use super::frame::{append_frame, decode};
 use super::hello::{Advertised, Hello, HelloAnswer, NodeCard, Purpose, RefusedWhy, Welcome};
 use super::starts::Position;
@@ -244,17 +244,17 @@ fn calls_lie_in_these_bytes() {
     check_op(Op::Key(revoke), "06 026d65 07 6b657973006d65 02");
     check_call(PeerCall::Record { node_id: 2, member: member() }, &format!("02 02 {MEMBER}"));
     check_call(PeerCall::Restate, "03");
-    check_call(PeerCall::Fitness, "04");
+    check_call(PeerCall::Eligibility, "04");
     check_call(PeerCall::ReadPoint, "05");
     check_call(PeerCall::Waits { shown_max: 9 }, "06 09");
     check_call(PeerCall::Raise(Level::TWO), "07 02");
     check_call(PeerCall::Mark(Level::TWO), "08 02");
-    check_call(PeerCall::Vitals, "09");
-    check_call(PeerCall::Signs, "0b");
+    check_call(PeerCall::Status, "09");
+    check_call(PeerCall::Progress, "0b");
     check_call(PeerCall::History { upto: 1, offset: 2 }, "0c 01 02");
     check_call(PeerCall::Dial(2), "0e 02");
     check_call(PeerCall::Promote(2), "0f 02");
-    check_call(PeerCall::Standing, "10");
+    check_call(PeerCall::Priority, "10");
     check_call(PeerCall::Script(crate::ScriptCall::Keep(vec![7])), "14 00 01 07");
     check_call(PeerCall::Script(crate::ScriptCall::Find(vec![7])), "14 01 01 07");
     check_call(PeerCall::Script(crate::ScriptCall::Flush), "14 02");
@@ -454,7 +454,7 @@ fn answers_lie_in_these_bytes() {
     };
     check(PeerAnswer::HandedOver, "03");
     check(PeerAnswer::Restated(Restated { upto: 258, applied: 5 }), "04 fb0201 05");
-    check(PeerAnswer::Fitness(Fitness { complete: true, votes: false }), "05 01 00");
+    check(PeerAnswer::Eligibility(EligibilityReport { complete: true, votes: false }), "05 01 00");
     check(PeerAnswer::NotLeader, "06");
     check(PeerAnswer::NoQuorum, "07");
     check(PeerAnswer::OutcomeUnknown, "08");
@@ -489,16 +489,28 @@ fn answers_lie_in_these_bytes() {
     let top = Top { since: WallTime(9), is_approximate: true, locks, prefixes: Vec::new() };
     check(PeerAnswer::Top(top), &format!("15 09 01 01 {LOCK} 01 02 03 04 05 00"));
     check(PeerAnswer::AtLevel, "0c");
-    let vitals =
-        super::Vitals { wall: WallTime(5), median: Some(WallTime(6)), sync_us: Some(7), missed: Some([3].into()) };
-    check(PeerAnswer::Vitals(vitals), "0d 05 01 06 01 07 01 01 03");
+    let vitals = super::StatusReport {
+        wall: WallTime(5),
+        median: Some(WallTime(6)),
+        sync_us: Some(7),
+        missed: Some([3].into()),
+    };
+    check(PeerAnswer::Status(vitals), "0d 05 01 06 01 07 01 01 03");
     let (lost, narrow, doubt) = ([(6, 7)].into(), [(8, 9)].into(), Some(no()));
-    let signs =
-        super::Signs { up_ms: 1, unsynced_ms: 2, uncommitted_ms: 3, applied: 4, start_point: 5, lost, narrow, doubt };
-    check(PeerAnswer::Signs(signs), &format!("0f 01 02 03 04 05 01 06 07 01 08 09 01 {TEXT}"));
+    let signs = super::ProgressReport {
+        up_ms: 1,
+        unsynced_ms: 2,
+        uncommitted_ms: 3,
+        applied: 4,
+        start_point: 5,
+        lost,
+        narrow,
+        doubt,
+    };
+    check(PeerAnswer::Progress(signs), &format!("0f 01 02 03 04 05 01 06 07 01 08 09 01 {TEXT}"));
     check(PeerAnswer::History(Some(vec![7])), "10 01 01 07");
     check(PeerAnswer::Dialed { answers: true }, "11 01");
-    check(PeerAnswer::Standing(super::Standing { priority: 5, is_willing: true }), "12 05 01");
+    check(PeerAnswer::Priority(super::PriorityReport { priority: 5, is_willing: true }), "12 05 01");
     check(PeerAnswer::Script(Some(vec![7])), "16 01 01 07");
     let undecided = [NoDecision::NotLeader, NoDecision::NoQuorum, NoDecision::OutcomeUnknown, NoDecision::Founding];
     let each = undecided.map(Err).into_iter().chain([Ok((Outcome::Released, 5))]).collect();

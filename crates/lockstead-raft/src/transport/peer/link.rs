@@ -89,11 +89,6 @@ impl CallLinks {
         self.context.tracker.spawn_on(async move { link.give_back(give_back).await }, &self.context.runtime);
     }
 
-    /// See [`Dialer::refusal`].
-    pub(crate) fn refusal(&self, node_id: NodeId) -> Option<String> {
-        self.context.dialer.refusal(node_id)
-    }
-
     fn link(&self, node_id: NodeId, member: &Member) -> Arc<CallLink> {
         let mut links = lock(&self.links);
         let link = links.entry(node_id).or_insert_with(|| {

@@ -358,7 +358,7 @@ async fn a_member_that_moved_is_dialed_at_its_new_address() {
 
 #[tokio::test]
 async fn an_older_node_gets_no_new_call_and_none_at_all_from_a_marked_node() {
-    for (marked, call) in [(Level::ONE, PeerCall::Mark(Level::TWO)), (Level::TWO, PeerCall::Fitness)] {
+    for (marked, call) in [(Level::ONE, PeerCall::Mark(Level::TWO)), (Level::TWO, PeerCall::Eligibility)] {
         let (script, links) = (Script::new().await, links(LinkTiming::default()));
         links.context.dialer.require(marked);
         let asking = links.ask(1, &script.member, call, PATIENCE, pending());

@@ -34,9 +34,10 @@ mod golden_tests;
 
 pub use calls::ScriptCall;
 pub(crate) use calls::{
-    Fitness, NoDecision, OpExtra, PeerAnswer, PeerCall, PeerService, Restated, Signs, Standing, Vitals,
+    EligibilityReport, NoDecision, OpExtra, PeerAnswer, PeerCall, PeerService, PriorityReport, ProgressReport,
+    Restated, StatusReport,
 };
-pub(crate) use dial::{DialError, Dialer, Found, PeerVerdict};
+pub(crate) use dial::{DialError, DialEvent, Dialer, Found, PeerVerdict};
 pub(crate) use hello::{Advertised, NodeCard, RefusedWhy};
 pub(crate) use link::CallLinks;
 pub(crate) use network::{Pause, PeerNetworkFactory};

@@ -196,11 +196,11 @@ impl LeaderTask<'_> {
             Note::Count(counted) => self.contention.add(self.node.local_clock.now(), &counted),
             // The caller may have left, and then needs no answer.
             Note::Survey(to) => {
-                let (now, wall) = (self.node.local_clock.now(), self.vitals.cluster_time());
+                let (now, wall) = (self.node.local_clock.now(), self.node.cluster_time());
                 drop(to.send(self.node.machine.with(|state| self.arbiter.survey(&state.table, now, wall))));
             }
             Note::Recent { window_ms, to } => {
-                let (now, wall) = (self.node.local_clock.now(), self.vitals.cluster_time());
+                let (now, wall) = (self.node.local_clock.now(), self.node.cluster_time());
                 let table = &self.node.machine.lock().table;
                 drop(to.send(self.contention.recent(now, window_ms, table, self.arbiter.survey(table, now, wall))));
             }
@@ -250,7 +250,7 @@ impl LeaderTask<'_> {
             let notes = state.table.notes();
             (notes.pauses(), notes.pause_ends().next().map(|(end, _)| end))
         });
-        let end = first_end.map(|end| Duration::from_millis(end.0.saturating_sub(self.vitals.cluster_time().0)));
+        let end = first_end.map(|end| Duration::from_millis(end.0.saturating_sub(self.node.cluster_time().0)));
         let of_waiters = (pauses > 0 && self.arbiter.waiting() > 0).then_some(PAUSED_ROUND_INTERVAL);
         end.into_iter().chain(of_waiters).min()
     }

@@ -1,52 +1,11 @@
-//! The nodes that answer the leader now, and the check whether they are a quorum.
+//! Sets of voters, and their quorums.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use lockstead_core::NodeId;
-use openraft::Instant as _;
-use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{Instant, timeout};
-
-use super::raft::Raft;
 
 /// A set of voters. More than half of them are a quorum.
 pub(crate) type Voters = BTreeSet<NodeId>;
-
-/// The voters of the effective membership. There are two sets while it is joint.
-pub(crate) fn voters_in_force(raft: &Raft) -> Vec<Voters> {
-    raft.server_metrics().borrow_watched().membership_config.get_joint_config().clone()
-}
-
-/// The voters after any change that is under way has finished.
-pub(crate) fn coming_voters(raft: &Raft) -> Voters {
-    voters_in_force(raft).pop().unwrap_or_default()
-}
-
-/// Collects the nodes that answer this leader after the call, including the leader itself. Returns as soon as they are
-/// `enough`, or after `time_max`.
-pub(crate) async fn answering(raft: &Raft, time_max: Duration, enough: impl Fn(&Voters) -> bool) -> Voters {
-    let asked_at = Instant::now();
-    let mut metrics = raft.metrics();
-    let mut answering = Voters::new();
-    let until_enough = async {
-        loop {
-            {
-                let metrics = metrics.borrow_watched();
-                let heard = metrics.heartbeat.iter().flatten();
-                let fresh = heard.filter(|(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < asked_at.elapsed()));
-                answering.extend(fresh.map(|(id, _)| *id));
-                answering.insert(metrics.id);
-            }
-            if enough(&answering) || metrics.changed().await.is_err() {
-                return;
-            }
-        }
-    };
-    // A timeout is no error: the caller gets the nodes that have answered by then.
-    let _in_time = timeout(time_max, until_enough).await;
-    answering
-}
 
 /// Whether the nodes that answer include a quorum of each of these sets.
 pub(crate) fn are_quorums(sets: &[Voters], answering: &Voters) -> bool {

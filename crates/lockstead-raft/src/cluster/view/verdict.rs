@@ -11,7 +11,7 @@ use lockstead_api::UnhealthyMember;
 use lockstead_core::NodeId;
 use lockstead_core::units::in_words;
 
-use crate::cluster::consensus::{Voters, are_quorums};
+use crate::cluster::quorum::{Voters, are_quorums};
 
 /// Some voters, as people read them.
 type Names = String;
@@ -46,7 +46,7 @@ pub(crate) enum Trouble {
 }
 
 /// The input of a [`Verdict`].
-pub(super) struct Facts {
+pub(crate) struct Facts {
     /// All members, each as people read it.
     pub(super) members: BTreeMap<NodeId, String>,
     /// One set of voters, or two during a change.
@@ -73,7 +73,7 @@ pub(crate) struct Verdict {
 }
 
 impl Verdict {
-    pub(super) fn new(facts: Facts) -> Self {
+    pub(crate) fn new(facts: Facts) -> Self {
         let sound = facts.voters.iter().flatten().filter(|id| facts.troubles.get(id).is_none_or(Trouble::is_lag));
         let sound: Voters = sound.copied().collect();
         // A node whose disk hangs may not learn that its leader has lost the term, so it must not wait for that news.

@@ -6,10 +6,14 @@
 
 use std::time::Duration;
 
+use crate::host::Beat;
+
+/// The interval between two polls of a member, and between two probes.
+pub(crate) const POLL_EVERY: Duration = Beat::CALM;
 /// The shortest leader lease. It has to cover a heartbeat's round trip and two syncs, because the lease counts from the
 /// moment at which the heartbeat was sent.
 const LEASE_MIN: Duration = Duration::from_millis(1_500);
-const SIGN_MIN: Duration = Duration::from_secs(3);
+const GRACE_PERIOD_MIN: Duration = Duration::from_secs(3);
 /// The slowest network and disk that the timeouts cover.
 const SLOW_ROUND_TRIP: Duration = Duration::from_millis(200);
 pub(crate) const SLOW_SYNC: Duration = Duration::from_millis(300);
@@ -65,8 +69,8 @@ impl Timing {
 
     /// A sign of bad health counts once it has lasted this long, or longer in a cluster that is usually slow. A lock
     /// with a TTL of 10 s outlasts the default and an election.
-    pub(crate) fn sign(self, usual_commit: Duration) -> Duration {
-        SIGN_MIN.max(self.contact()).max(usual_commit * 6)
+    pub(crate) fn grace_period(self, usual_commit: Duration) -> Duration {
+        GRACE_PERIOD_MIN.max(self.contact()).max(usual_commit * 6)
     }
 
     /// The time for which a voter that is not healthy leaves an election to the others. It covers one split vote.
