@@ -22,6 +22,7 @@ const ROOMS: &[&str] = &[
     "cluster/timing",
     "cluster/quorum",
     "cluster/view",
+    "cluster/elector",
     "cluster/consensus",
     "cluster/node",
     "cluster/driver",
@@ -170,6 +171,21 @@ fn a_replica_reaches_its_machine_only_through_the_host() {
         }
     }
     assert_eq!(found, [""; 0]);
+}
+
+#[test]
+fn the_view_and_the_elector_read_no_clock_share_nothing_and_never_wait() {
+    let is_pure = |name: &str| name.starts_with("cluster/view/") || name.starts_with("cluster/elector/");
+    let pure: Vec<_> = files(RAFT).into_iter().filter(|(name, _)| is_pure(name)).collect();
+    assert!(pure.len() > 10, "they are elsewhere");
+    for (name, text) in pure {
+        for (number, line) in code_lines(&text) {
+            for word in ["now()", "elapsed()", "async", "Mutex", "Atomic", "tokio::sync", "tracing", "Host", "Entropy"]
+            {
+                assert!(!line.contains(word), "{name}:{number} uses {word}");
+            }
+        }
+    }
 }
 
 /// Otherwise the programs of the simulator would share it, even across seeds.

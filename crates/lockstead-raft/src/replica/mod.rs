@@ -105,7 +105,7 @@ impl Replica {
     /// data directory. It is `None` if no cluster has said so.
     #[must_use]
     pub fn was_member(&self) -> Option<&str> {
-        self.node.may_vote.was_member()
+        self.node.was_member.get().map(String::as_str)
     }
 
     /// Whether the nodes authenticate each other with mutual TLS.

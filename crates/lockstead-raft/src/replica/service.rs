@@ -6,7 +6,6 @@ use std::time::Duration;
 use lockstead_api::{MemberChange, MemberError, MemberRequest};
 use lockstead_core::insight::QueuesAsk;
 use lockstead_core::{ClusterId, GiveBack, Incarnation, Level, NodeId};
-use openraft::async_runtime::WatchReceiver as _;
 
 use super::Replica;
 use crate::cluster::consensus::member;
@@ -57,20 +56,17 @@ impl PeerService for Arc<Replica> {
     }
 
     fn called_by_unknown(&self, node_id: NodeId) {
-        let in_force = self.node.raft.server_metrics().borrow_watched().membership_config.clone();
-        // While a removal is under way, its node is neither a member nor retired yet.
-        let is_stranger = self.node.machine.with(|state| {
-            state.membership.log_id() == in_force.log_id()
-                && state.membership.get_node(&node_id).is_none()
-                && !state.table.is_retired(node_id)
-        });
-        if is_stranger && in_force.voter_ids().eq([self.id()]) {
-            self.node.may_vote.stop_as_outgrown(node_id);
-        }
+        driver::stop_if_outgrown(&self.node, node_id);
     }
 
     fn called_as_member(&self, cluster: ClusterId, incarnation: Incarnation) {
-        self.node.may_vote.remember_membership(cluster, incarnation);
+        let node_id = self.id();
+        self.node.was_member.get_or_init(|| {
+            format!(
+                "node {node_id} is a member of cluster {cluster} with directory {incarnation}, which is not here: remove it \
+                 there, and add this node under an id that was never used"
+            )
+        });
     }
 
     async fn answers_as(&self, node_id: NodeId, process: u64) -> bool {
@@ -115,7 +111,7 @@ impl PeerService for Arc<Replica> {
             PeerCall::History { upto, offset } => PeerAnswer::History(self.archive.part(upto, offset).await),
             PeerCall::Eligibility => PeerAnswer::Eligibility(EligibilityReport {
                 complete: self.node.machine.with(Machine::is_complete),
-                votes: self.node.may_vote.votes(),
+                votes: self.node.may_vote(),
             }),
         }
     }

@@ -1,13 +1,13 @@
 //! The start of a replica: it opens the data directory, starts openraft, builds the rooms and spawns their tasks.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
 use prometheus_client::metrics::counter::Counter;
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -17,14 +17,10 @@ use crate::admin::archive::{self, Archive};
 use crate::admin::lifecycle::Founder;
 use crate::admin::members::Members;
 use crate::admin::snapshots::Snapshots;
-use crate::cluster::consensus::{
-    Divergence, Elections, Finding, KnownCommit, LeaderContact, MayVote, MayVoteTask, Raft, RaftHandle, RoleChanges,
-    StandBack, StartPoint, heartbeat_pause, member, membership_id, raft_config, start_raft,
-};
+use crate::cluster::consensus::{Raft, RoleChanges, member, membership_id, raft_config, start_raft};
 use crate::cluster::driver;
-use crate::cluster::node::{DataDir, Node};
+use crate::cluster::node::{ClusterState, DataDir, Node};
 use crate::cluster::timing::Timing;
-use crate::cluster::view::PeerView;
 use crate::config::ReplicaConfig;
 use crate::error::{OpenError, StopReason, stop};
 use crate::host::{Beat, Host, Listener, LocalClock};
@@ -40,7 +36,6 @@ use crate::storage::store::{LogStore, Machine, StateMachine};
 use crate::transport::peer::{
     CallLinks, DialEvent, Dialer, NodeCard, PeerNetworkFactory, PeerServer, Position, RaftPort, lock,
 };
-use crate::types::Member;
 
 const NOT_CANCELLED: &str = "a panic ends the process, and nothing cancels this task";
 
@@ -108,7 +103,7 @@ impl Replica {
             leader,
             requests,
         });
-        let port = start_consensus(&replica.node);
+        let port = driver::start(&replica.node);
         match bug {
             Some(bug) => replica.serve_peers(bug.wrap_follower(port, &replica.node), listener),
             None => replica.serve_peers(port, listener),
@@ -135,9 +130,6 @@ impl Replica {
 
     fn start_tasks(&self) {
         let node = &self.node;
-        node.spawn(driver::keep_probing(node.clone()));
-        node.spawn(driver::keep_polling(node.clone()));
-        node.spawn(driver::keep_probing_with_padding(node.clone()));
         node.spawn(self.snapshots.clone().keep_compacting());
         node.spawn(self.archive.clone().keep_saving());
         node.spawn(self.archive.clone().keep_filling_gaps());
@@ -147,7 +139,6 @@ impl Replica {
         node.spawn(self.members.clone().note_membership());
         node.spawn(self.health.clone().keep_probing());
         node.spawn(self.health.clone().watch_raft());
-        node.spawn(self.health.clone().keep_checking());
         if let Some(tls) = &node.config.tls {
             node.spawn(tls.clone().keep_reading());
         }
@@ -162,23 +153,10 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     let history = archive::load(&host, &identity, config.history_bytes).await;
     machine.lock().feed.begin_history(history);
     let card = card(&host, &identity, &log, &machine);
-    let own = Member { peer: config.advertise_peer.clone(), api: config.advertise_api.clone(), ..Member::default() };
-    let may_vote = MayVote::new(identity.node_id(), own, stop_reason.clone());
-    let judged = may_vote.clone();
     let timing = Timing { election: config.election() };
-    let view = Arc::new(Mutex::new(PeerView::new(card.node_id, config.leader_priority, timing, Instant::now())));
-    let (polled, probed) = (view.clone(), view.clone());
-    // Polls also go to learners, whose view of this node may be stale and must not keep it from voting.
-    let poll_dialer = dialer(&host, &config, &identity, card, move |id, event| {
-        if let DialEvent::Ended(error) = event {
-            lock(&polled).note_dial_of_poll(id, error);
-        }
-    });
-    let dialer = dialer(&host, &config, &identity, card, move |id, event| match event {
-        DialEvent::Verdict(verdict) => judged.take_verdict(id, verdict),
-        DialEvent::RoundTrip(round_trip) => lock(&probed).note_round_trip(id, round_trip),
-        DialEvent::Ended(error) => lock(&probed).note_dial(id, error),
-    });
+    let cluster = Arc::new(ClusterState::new(card.node_id, &config, timing));
+    let poll_dialer = dialer(&host, &config, &identity, card, driver::on_dial_of_poll(cluster.clone()));
+    let dialer = dialer(&host, &config, &identity, card, driver::on_dial(cluster.clone(), stop_reason.clone()));
     dialer.require(identity.marked());
     let network = PeerNetworkFactory::new(dialer.clone());
     let settings = raft_config(timing);
@@ -196,12 +174,11 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
     });
     // openraft has now replayed what this node had applied before its start, so later events are new.
     machine.lock().feed.begin_lock_log(lock_log);
-    let start_point = StartPoint::default();
-    count_holds(&machine, &log, start_point.clone(), metrics.holds.clone());
+    count_holds(&machine, &log, cluster.clone(), metrics.holds.clone());
     // The first read of the table's orders sorts all holds, which must not hold up a node that serves.
     machine.with(Machine::next_snapshot_index);
     network.dial_after(admission(&raft));
-    let pause = heartbeat_pause(&raft, timing);
+    let pause = driver::heartbeat_pause(&raft, timing);
     network.pause_heartbeats(match bug {
         Some(bug) => bug.wrap_pause(pause),
         None => pause,
@@ -212,8 +189,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         beat: Beat::start(),
         is_just_recovered: identity.is_recovered() && has_first_membership(&raft),
         poll_links: CallLinks::new(poll_dialer, tasks.clone(), stopping.clone()),
-        new_report: Notify::new(),
-        stand_back: StandBack::default(),
+        was_member: OnceLock::new(),
         stuck: watch::Sender::new(false),
         draining: CancellationToken::new(),
         host,
@@ -226,9 +202,7 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
         log,
         machine,
         dialer,
-        may_vote,
-        view,
-        start_point,
+        cluster,
         metrics,
         stop_reason,
         stopping,
@@ -237,10 +211,10 @@ async fn open_node(host: Host, bug: Option<Bug>, config: ReplicaConfig) -> Resul
 }
 
 /// Counts the grants that are made after this node's start. Those that it replays or catches up with are no news.
-fn count_holds(machine: &StateMachine, log: &LogStore, start_point: StartPoint, holds: Counter) {
+fn count_holds(machine: &StateMachine, log: &LogStore, cluster: Arc<ClusterState>, holds: Counter) {
     let stored = log.last().map_or(0, |last| last.index());
     machine.lock().on_grants = Box::new(move |index, grants| {
-        if start_point.index().is_some_and(|committed| index > committed.max(stored)) {
+        if lock(&cluster.view).start_point().is_some_and(|committed| index > committed.max(stored)) {
             holds.inc_by(grants);
         }
     });
@@ -277,54 +251,9 @@ fn check_not_moved(node: &Node) -> Result<(), OpenError> {
     }
 }
 
-/// Spawns the tasks that pace heartbeats and elections. Returns the port through which peers reach Raft.
-fn start_consensus(node: &Arc<Node>) -> RaftHandle {
-    let Node { raft, may_vote, dialer, .. } = &**node;
-    let leader_contact = LeaderContact::new();
-    let known_commit = KnownCommit::new(node.links.clone(), node.start_point.clone(), node.timing.answer());
-    let may_vote_task = MayVoteTask {
-        may_vote: may_vote.clone(),
-        raft: raft.clone(),
-        roles: node.roles.clone(),
-        machine: node.machine.clone(),
-        dialer: dialer.clone(),
-        known_commit: known_commit.clone(),
-        silence_max: node.config.election() * 2,
-    };
-    node.spawn(may_vote_task.run());
-    let elections = Elections {
-        raft: raft.clone(),
-        roles: node.roles.clone(),
-        beat: node.beat,
-        timing: node.timing,
-        leader_contact: leader_contact.clone(),
-        may_vote: may_vote.clone(),
-        known_commit: known_commit.clone(),
-        view: node.view.clone(),
-        sync_time: node.metrics.store.sync_time.clone(),
-        start_point: node.start_point.clone(),
-        stand_back: node.stand_back.clone(),
-        entropy: Arc::clone(&node.host.entropy),
-    };
-    node.spawn(elections.run());
-    let (incarnation, start_point) = (node.card.incarnation, node.start_point.clone());
-    let built_at = node.machine.with(|state| state.built_at);
-    let finding = Finding::new(node.host.files.clone(), node.identity.divergence_file(), node.stop_reason.clone());
-    RaftHandle {
-        raft: raft.clone(),
-        log: node.log.clone(),
-        incarnation,
-        may_vote: may_vote.clone(),
-        known_commit,
-        divergence: Divergence::new(raft.clone(), node.log.clone(), built_at, finding),
-        leader_contact,
-        start_point,
-    }
-}
-
 /// Waits until a node votes, or its addition is committed. openraft would send the log to a new node at once. If the
 /// addition were then lost, that node would take itself for a member, and never ask to be added again. Its calls would
-/// also stop a sole voter: see [`MayVote::stop_as_outgrown`].
+/// also stop a sole voter: see [`driver::stop_if_outgrown`].
 ///
 /// The commit doesn't need the new node, because every node is added as a learner.
 fn admission(raft: &Raft) -> impl Fn(NodeId) -> BoxFuture<'static, ()> + Send + Sync + 'static {

@@ -108,7 +108,7 @@ impl Members {
         ends: Instant,
     ) -> Step<MemberAnswer> {
         if to == Some(self.node.id()) {
-            self.note_operators_choice(term);
+            self.node.elector().preference.note_operators_choice(term.number());
             return Ok(self.reply(false, None));
         }
         self.check_match(request)?;

@@ -150,7 +150,7 @@ impl Members {
         loop {
             match member(&self.node.raft, self.node.id()) {
                 Some(known) if self.is_recorded_in(&known) => return,
-                Some(_) if self.node.may_vote.votes() => {
+                Some(_) if self.node.may_vote() => {
                     if let Some(leader) = Leader::known(&metrics) {
                         let (node_id, own) = (self.node.id(), self.node.as_member());
                         let (call, ends) =

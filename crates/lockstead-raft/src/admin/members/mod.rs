@@ -39,7 +39,6 @@ mod request;
 mod upgrade;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use tokio::sync::Mutex;
 
@@ -53,12 +52,10 @@ pub(crate) struct Members {
     requests: Arc<Requests>,
     /// The lock that is held during a change or an upgrade, because openraft takes one membership change at a time.
     turn: Arc<Mutex<()>>,
-    /// The last term in which an operator has asked for this node as the leader.
-    chosen_in_term: AtomicU64,
 }
 
 impl Members {
     pub(crate) fn new(node: Arc<Node>, leader: Arc<LocalLeader>, requests: Arc<Requests>) -> Self {
-        Self { node, leader, requests, turn: Arc::default(), chosen_in_term: AtomicU64::new(0) }
+        Self { node, leader, requests, turn: Arc::default() }
     }
 }

@@ -94,7 +94,7 @@ impl Divergence {
         Self { raft, log, residue: LogId::new(CommittedLeaderId::new(term), built_at), finding: Arc::new(finding) }
     }
 
-    pub(super) fn is_found(&self) -> bool {
+    pub(crate) fn is_found(&self) -> bool {
         self.finding.is_made.load(atomic::Ordering::SeqCst)
     }
 
@@ -102,7 +102,7 @@ impl Divergence {
     ///
     /// Returns the entry before the append's first if this node has another one at that index. The caller must then
     /// report a conflict itself, because openraft would cut the log there (invariant 2).
-    pub(super) async fn check_append(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> Result<Option<LogId>, String> {
+    pub(crate) async fn check_append(&self, rpc: &AppendEntriesRequest<TypeConfig>) -> Result<Option<LogId>, String> {
         // Nearly every append continues the end of the log, and then all entries before it match.
         let continues_log = |before: LogId| Some(before) == self.log.last() && before.index() >= self.residue.index();
         if rpc.prev_log_id.is_some_and(continues_log) && !self.is_found() {
@@ -117,7 +117,7 @@ impl Divergence {
 
     /// Stops this node if a snapshot contradicts its committed log. Each start of a node writes a membership, so that
     /// of the snapshot is often among the first entries of a second history.
-    pub(super) async fn check_snapshot(&self, leader: Vote, meta: &SnapshotMeta) -> Result<(), String> {
+    pub(crate) async fn check_snapshot(&self, leader: Vote, meta: &SnapshotMeta) -> Result<(), String> {
         let theirs = [meta.last_log_id, *meta.last_membership.log_id()];
         self.check(&self.own_log().await?, leader, theirs.into_iter().flatten())
     }

@@ -84,7 +84,7 @@ pub(crate) fn last_quorum_ack(raft: &Raft) -> (Option<Duration>, bool) {
     (metrics.last_quorum_acked.map(|acked| acked.elapsed()), is_sole_voter(&metrics))
 }
 
-pub(super) fn is_sole_voter(metrics: &RaftMetrics) -> bool {
+pub(crate) fn is_sole_voter(metrics: &RaftMetrics) -> bool {
     metrics.membership_config.membership().voter_ids().eq([metrics.id])
 }
 
@@ -123,7 +123,7 @@ async fn show_membership(raft: &Raft) -> Result<(), openraft::errors::Fatal<Type
 pub(crate) fn raft_config(timing: Timing) -> Config {
     Config {
         cluster_name: "lockstead".to_owned(),
-        // openraft uses these intervals as timeouts too, so they are long. `Elections` sets the real pace.
+        // openraft uses these intervals as timeouts too, so they are long. The elector sets the real pace.
         heartbeat_interval: millis(timing.heartbeat_answer()),
         election_timeout_min: millis(timing.vote()),
         election_timeout_max: millis(timing.lease()),
@@ -137,9 +137,9 @@ pub(crate) fn raft_config(timing: Timing) -> Config {
         // A stream of appends asks for a new entry as soon as the log store has it.
         broadcast_submitted_on_append: Some(true),
         enable_pre_vote: Some(true),
-        // `may_vote` decides when this node may stand for election.
+        // The elector decides when this node may stand for election.
         enable_elect: false,
-        // A restarted leader would campaign at once, before `may_vote` allows it.
+        // A restarted leader would campaign at once, before the elector allows it.
         enable_leader_restore: Some(false),
         ..Config::default()
     }

@@ -1,15 +1,17 @@
-//! One term in which this node leads, as openraft's metrics report it.
+//! One term in which this node leads, as openraft's metrics report it, and the way to end it.
 
 use std::future::Future;
 
 use lockstead_core::NodeId;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::Fatal;
+use openraft::errors::{Fatal, RaftError};
+use openraft::raft::VoteRequest;
 use openraft::vote::RaftLeaderId as _;
 
 use super::raft::Raft;
 use super::roles::RoleChanges;
-use crate::types::{CommittedLeaderId, ServerMetricsWatch, TypeConfig};
+use crate::cluster::elector::NOBODY;
+use crate::types::{CommittedLeaderId, LogId, ServerMetricsWatch, TypeConfig, Vote};
 
 /// This node no longer leads in the term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,6 +104,17 @@ impl Term {
             () = self.lost() => Err(TermLost),
         }
     }
+}
+
+/// Ends this node's leadership in `term`, so that the followers elect one of themselves.
+///
+/// openraft has no call for that, and a transfer fails if the successor lacks the last entry. So this node votes
+/// for nobody in the next term, which Raft always allows. If it has voted in that term already, nothing changes.
+pub(crate) async fn resign(raft: &Raft, term: u64) -> Result<(), RaftError<TypeConfig>> {
+    let longest_log = Some(LogId::new(CommittedLeaderId::new(term + 1), 0));
+    let leadership_transfer_from = Some(Vote::new_committed(term, *raft.node_id()));
+    let request = VoteRequest { vote: Vote::new(term + 1, NOBODY), last_log_id: longest_log, leadership_transfer_from };
+    raft.vote(request).await.map(drop)
 }
 
 fn leading(watch: &ServerMetricsWatch, node_id: NodeId) -> Option<(u64, CommittedLeaderId)> {

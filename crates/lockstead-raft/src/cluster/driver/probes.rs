@@ -30,14 +30,14 @@ use crate::types::Member;
 const PADDED_PROBE_EVERY: Duration = Duration::from_secs(1);
 
 /// Finds out which members take new connections, and logs the changes.
-pub(crate) async fn keep_probing(node: Arc<Node>) {
+pub(super) async fn keep_probing(node: Arc<Node>) {
     let mut losses = LoggedLosses::default();
     loop {
         let (voters, others) = members(&node.raft);
         let began = Instant::now();
         let probes = others.iter().map(async |(id, member)| {
-            let is_there =
-                !needs_probe(&node.view, &node.new_report, *id).await || node.dialer.is_there(*id, member).await;
+            let is_there = !needs_probe(&node.cluster.view, &node.cluster.new_report, *id).await
+                || node.dialer.is_there(*id, member).await;
             // A member that is back must not stay lost until the probe of another has timed out.
             if is_there {
                 node.view().note_answered_probe(*id, Instant::now());
@@ -78,7 +78,7 @@ async fn needs_probe(view: &Mutex<PeerView>, new_report: &Notify, id: NodeId) ->
 ///
 /// Heartbeats and polls are small, so such a link would look well until a large entry or request is stuck on it. Each
 /// probe has a connection of its own, because a lost packet holds up all that follows it.
-pub(crate) async fn keep_probing_with_padding(node: Arc<Node>) {
+pub(super) async fn keep_probing_with_padding(node: Arc<Node>) {
     loop {
         let (_, others) = members(&node.raft);
         let began = Instant::now();
@@ -93,7 +93,7 @@ pub(crate) async fn keep_probing_with_padding(node: Arc<Node>) {
 }
 
 /// Asks each other member for its report. The polls are independent, so a silent member delays no other.
-pub(crate) async fn keep_polling(node: Arc<Node>) {
+pub(super) async fn keep_polling(node: Arc<Node>) {
     let node = &*node;
     let mut polls = FuturesUnordered::new();
     let mut busy = BTreeSet::new();
@@ -151,7 +151,7 @@ async fn poll(node: &Node, id: NodeId, member: &Member) {
     let received = node.now();
     let round_trip = Duration::from_micros(received.boottime_us.saturating_sub(sent.boottime_us));
     node.view().note_report(id, Report { status, progress, priority, received, round_trip });
-    node.new_report.notify_waiters();
+    node.cluster.new_report.notify_waiters();
 }
 
 #[cfg(test)]

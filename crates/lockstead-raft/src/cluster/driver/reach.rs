@@ -13,6 +13,7 @@ use futures::stream::FuturesUnordered;
 use lockstead_core::{Level, NodeId};
 
 use crate::cluster::consensus::member;
+use crate::cluster::elector::Unanswered;
 use crate::cluster::node::Node;
 use crate::cluster::quorum::{Voters, are_quorums};
 use crate::cluster::view::Verdict;
@@ -20,15 +21,6 @@ use crate::transport::peer::{PeerAnswer, PeerCall};
 
 /// Pairs of a caller and the member that it dials.
 type Pairs = BTreeSet<(NodeId, NodeId)>;
-
-/// The meaning of a voter's silence when it is asked to dial another.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Unanswered {
-    /// For a leader that commits: it has something to lose.
-    Fails,
-    /// For a leader that doesn't. Its own links may be the fault, and must not keep it in office.
-    Passes,
-}
 
 /// Whether a quorum of the other able voters reach each other on new connections.
 pub(crate) async fn others_can_elect(node: &Node, verdict: &Verdict, unanswered: Unanswered) -> bool {

@@ -140,7 +140,7 @@ impl Node {
             return false;
         }
         if leader != self.id() {
-            return self.may_vote.hears_leader(age_max);
+            return self.view().hears_leader(Instant::now());
         }
         let (quorum_age, sole_voter) = last_quorum_ack(&self.raft);
         sole_voter || quorum_age.is_some_and(|age| age <= age_max)

@@ -7,21 +7,21 @@ mod leaders;
 mod state;
 
 use std::future::Future;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, OnceLock};
 
 use lockstead_core::level::ANNOUNCED_VERSION;
 use lockstead_core::{ClusterId, Level, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 pub(crate) use self::data_dir::{DataDir, open_log};
 pub(crate) use self::leaders::Leader;
 pub use self::leaders::LeaderView;
-use crate::cluster::consensus::{MayVote, Raft, RoleChanges, StandBack, StartPoint, has_members};
+pub(crate) use self::state::ClusterState;
+use crate::cluster::consensus::{Raft, RoleChanges, has_members};
 use crate::cluster::timing::Timing;
-use crate::cluster::view::PeerView;
 use crate::config::ReplicaConfig;
 use crate::error::{StopReason, stop};
 use crate::host::{Beat, Host, LocalClock};
@@ -50,14 +50,11 @@ pub(crate) struct Node {
     pub(crate) machine: StateMachine,
     pub(crate) dialer: Dialer,
     pub(crate) links: CallLinks,
-    pub(crate) may_vote: MayVote,
     /// Polls have links of their own, because a clock reading would be late if it queued behind forwarded requests.
     pub(crate) poll_links: CallLinks,
-    pub(crate) view: Arc<Mutex<PeerView>>,
-    /// Notified when a poll was answered.
-    pub(crate) new_report: Notify,
-    pub(crate) start_point: StartPoint,
-    pub(crate) stand_back: StandBack,
+    pub(crate) cluster: Arc<ClusterState>,
+    /// The reason why this empty node can't be added: its id belongs to a member with another data directory.
+    pub(crate) was_member: OnceLock<String>,
     /// Whether this node's disk hangs while the others can do without it. It then neither sees its own term end nor
     /// learns of the next leader, so requests must not wait here for either.
     pub(crate) stuck: watch::Sender<bool>,

@@ -114,7 +114,7 @@ impl PeerView {
             unsynced_ms: millis(own.unsynced_age),
             uncommitted_ms: millis(uncommitted),
             applied: raft.last_applied.as_ref().map_or(0, LogId::index),
-            start_point: own.start_point.unwrap_or(0),
+            start_point: self.start_point().unwrap_or(0),
             lost: self.contacts().filter_map(|(id, _)| Some((id, millis(self.lost_for(id, now)?)))).collect(),
             narrow: self.narrow_links_ms(),
             doubt: own.doubt.clone(),

@@ -30,7 +30,6 @@ pub(crate) struct OwnState {
     pub(crate) unsynced_age: Duration,
     /// The damage to the data directory, if there is any.
     pub(crate) data_loss: Option<String>,
-    pub(crate) start_point: Option<u64>,
     /// The objection of a voter, for which this node abstains.
     pub(crate) doubt: Option<String>,
 }

@@ -9,6 +9,7 @@
 //! | a poll | an open connection works, and how the peer is doing | [`PeerView::fresh_report`] |
 //! | a heartbeat | the peer follows this leader, and its disk works | [`PeerView::is_reachable`] |
 //! | the peer's own call | the link works in the other direction | [`PeerView::has_called`] |
+//! | the leader's call | a leader reaches this node | [`PeerView::leader_silence`] |
 //!
 //! Invariants:
 //! 1. No grant or read relies on an answer about liveness. Those only pace elections, and count towards health.
@@ -43,6 +44,16 @@ pub(crate) struct PeerView {
     /// This node has an entry too, for its priority.
     peers: BTreeMap<NodeId, Peer>,
     has_polled_all: bool,
+    leader_calls: LeaderCalls,
+    start_point: Option<u64>,
+}
+
+/// The appends and snapshots from whichever peer leads.
+#[derive(Default)]
+struct LeaderCalls {
+    last_begun: Option<Instant>,
+    last_answered: Option<Instant>,
+    open: usize,
 }
 
 #[derive(Default)]
@@ -52,6 +63,8 @@ struct Peer {
     /// The answer to the last poll that succeeded.
     report: Option<Report>,
     has_called: bool,
+    /// The log index that the peer had applied when this node started.
+    applied_at_start: u64,
     round_trips: Samples,
     priority: Option<u64>,
     /// The time that the padded probes took which have failed in a row. Only a success clears it, so a restart does not.
@@ -205,6 +218,37 @@ impl PeerView {
         own.heartbeat_ages.get(&id).copied().or_else(|| Some(own.now.instant - self.contact(id)?.answered))
     }
 
+    // ---- the leader's calls
+
+    /// The time since this node last answered a leader, or else started. A leader sends nothing more while its call is
+    /// open, so that time is no silence.
+    pub(crate) fn leader_silence(&self, now: Instant) -> Duration {
+        if self.leader_calls.open > 0 {
+            return Duration::ZERO;
+        }
+        now - self.leader_calls.last_answered.unwrap_or(self.started)
+    }
+
+    pub(crate) fn last_leader_call(&self) -> Option<Instant> {
+        self.leader_calls.last_begun
+    }
+
+    /// Whether a leader has called lately enough to be shown as the leader.
+    pub(crate) fn hears_leader(&self, now: Instant) -> bool {
+        self.last_leader_call().is_some_and(|at| now - at <= self.timing.contact())
+    }
+
+    /// The commit index when this process first met a leader, or 0 if it has led first. A node that lacks that entry is
+    /// still catching up after its start.
+    pub(crate) fn start_point(&self) -> Option<u64> {
+        self.start_point
+    }
+
+    /// The highest log index that another voter had applied when this node started, and that voter.
+    pub(crate) fn known_commit(&self) -> (u64, NodeId) {
+        self.peers.iter().map(|(id, peer)| (peer.applied_at_start, *id)).max().unwrap_or_default()
+    }
+
     // ---- polls
 
     /// A peer's last report, of any age.
@@ -300,7 +344,16 @@ impl PeerView {
 impl PeerView {
     pub(crate) fn new(me: NodeId, priority: u64, timing: Timing, now: Instant) -> Self {
         let peers = [(me, Peer { priority: Some(priority), ..Peer::default() })].into();
-        Self { me, timing, started: now, progress: Progress::default(), peers, has_polled_all: false }
+        Self {
+            me,
+            timing,
+            started: now,
+            progress: Progress::default(),
+            peers,
+            has_polled_all: false,
+            leader_calls: LeaderCalls::default(),
+            start_point: None,
+        }
     }
 
     /// Notes that this node has replayed its log, and begins to serve its peers.
@@ -314,6 +367,26 @@ impl PeerView {
         if self.peers.len() < PEERS_MAX || self.peers.contains_key(&id) {
             self.peer(id).has_called = true;
         }
+    }
+
+    pub(crate) fn note_leader_call(&mut self, now: Instant) {
+        self.leader_calls.last_begun = Some(now);
+        self.leader_calls.open += 1;
+    }
+
+    pub(crate) fn note_answer_to_leader(&mut self, now: Instant) {
+        self.leader_calls.last_answered = Some(now);
+        self.leader_calls.open -= 1;
+    }
+
+    /// Only the first call counts.
+    pub(crate) fn note_start_point(&mut self, index: u64) {
+        self.start_point.get_or_insert(index);
+    }
+
+    pub(crate) fn note_applied_at_start(&mut self, id: NodeId, index: u64) {
+        let peer = self.peer(id);
+        peer.applied_at_start = peer.applied_at_start.max(index);
     }
 
     pub(crate) fn note_round_trip(&mut self, id: NodeId, round_trip: Duration) {

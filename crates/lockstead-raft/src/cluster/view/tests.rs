@@ -1,12 +1,14 @@
 //! The thresholds of the view, and fixtures for the tests of its readers. The view is always that of node 1.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use lockstead_core::WallTime;
+use lockstead_core::{NodeId, WallTime};
 use tokio::time::Instant;
 
-use super::{Now, PeerView, Report};
+use super::verdict::Facts;
+use super::{Now, PeerView, Report, Trouble, Verdict};
 use crate::cluster::timing::Timing;
 use crate::config::LEADER_PRIORITY_DEFAULT;
 use crate::transport::peer::{DialError, StatusReport};
@@ -28,6 +30,13 @@ pub(crate) fn after(now: Now, ms: u64) -> Now {
 pub(crate) fn report(received: Now) -> Report {
     let status = StatusReport { wall: received.wall, median: None, sync_us: None, missed: None };
     Report { status, progress: None, priority: None, received, round_trip: Duration::ZERO }
+}
+
+/// The verdict on the voters 1 to 3.
+pub(crate) fn verdict(leader: Option<NodeId>, troubles: BTreeMap<NodeId, Trouble>) -> Verdict {
+    let members = (1..=3).map(|id| (id, format!("node {id}"))).collect();
+    let voters = vec![(1..=3).collect()];
+    Verdict::new(Facts { members, voters, leader, troubles, failed_calls: [].into(), narrow_calls: [].into() })
 }
 
 #[test]

@@ -100,6 +100,18 @@ impl Verdict {
         self.troubles.get(&id)
     }
 
+    /// This node's trouble, except those that are normal after a start: the leader's report that it is silent is stale
+    /// then, and catching up has its own message.
+    pub(crate) fn own_trouble(&self, me: NodeId) -> Option<&Trouble> {
+        self.trouble(me).filter(|trouble| !matches!(trouble, Trouble::Silent | Trouble::CatchingUp))
+    }
+
+    /// Whether the other voters can do without this one.
+    pub(crate) fn can_spare(&self, id: NodeId) -> bool {
+        let others: Voters = self.able_voters.iter().copied().filter(|other| *other != id).collect();
+        are_quorums(&self.voters, &others) && !others.is_empty()
+    }
+
     /// Whether there is a leader, and no member has a trouble.
     pub(crate) fn is_all_well(&self) -> bool {
         self.leader.is_some() && self.troubles.is_empty()

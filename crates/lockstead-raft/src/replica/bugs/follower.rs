@@ -12,7 +12,8 @@ use openraft::raft::{
 use tokio::time::{Instant, sleep};
 
 use super::kind::Bug;
-use crate::cluster::consensus::{RaftHandle, Term};
+use crate::cluster::consensus::Term;
+use crate::cluster::driver::RaftHandle;
 use crate::cluster::node::Node;
 use crate::transport::peer::{RaftPort, VoteCall};
 use crate::types::{BatchBytes, Entry, Snapshot, TypeConfig, Vote};

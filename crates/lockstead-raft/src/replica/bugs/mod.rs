@@ -22,7 +22,7 @@ use self::leader::FaultyQuorum;
 use self::log::{EarlyAck, NoSync};
 use self::queue::Relay;
 use self::snapshot::keep_stating_renewals;
-use crate::cluster::consensus::RaftHandle;
+use crate::cluster::driver::RaftHandle;
 use crate::cluster::node::Node;
 use crate::host::Host;
 use crate::locks::leader::{LeaderQueue, Quorum};

@@ -2,11 +2,9 @@
 //!
 //! - `status` builds this node's view of the cluster.
 //! - `readiness` says whether this node should get requests, and runs the probe on which that depends.
-//! - `self_check` acts on this node's own bad health: it logs the cause, and leaves leadership to others.
 //! - This file logs changes of the leader, and stops the node if openraft has stopped or its data is lost.
 
 mod readiness;
-mod self_check;
 mod status;
 
 use std::io;

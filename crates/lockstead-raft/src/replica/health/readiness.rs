@@ -32,16 +32,16 @@ impl Health {
         if !self.node.is_voter() {
             return Err(NotReady::NotVoter);
         }
-        if let Some(doubt) = self.node.may_vote.doubt() {
+        if let Some(doubt) = self.node.doubt() {
             return Err(NotReady::Doubted(doubt));
         }
-        let start_point = self.node.start_point.index();
+        let start_point = self.node.view().start_point();
         if !self.node.machine.with(|state| state.is_complete() && state.applied_index() >= start_point.unwrap_or(0)) {
             return Err(NotReady::CatchingUp);
         }
         // Without a healthy majority, a load balancer would drop a cluster that may still serve.
         let verdict = self.node.verdict();
-        let trouble = self.own_trouble(&verdict).filter(|_| verdict.has_quorum());
+        let trouble = verdict.own_trouble(self.node.id()).filter(|_| verdict.has_quorum());
         // A hung disk also keeps a node from following a new leader. Other troubles come after the lack of a leader.
         if let Some(trouble @ Trouble::Disk { .. }) = trouble {
             return Err(NotReady::Unhealthy(trouble.to_string()));
@@ -59,7 +59,7 @@ impl Health {
         if let Some(trouble) = trouble {
             return Err(NotReady::Unhealthy(trouble.to_string()));
         }
-        if !self.node.may_vote.votes() {
+        if !self.node.may_vote() {
             return Err(NotReady::Unproven);
         }
         self.check_first_readiness()

@@ -29,7 +29,7 @@ impl Probe<'_> {
     }
 
     pub fn may_vote(&self) -> bool {
-        self.0.node.may_vote.votes()
+        self.0.node.may_vote()
     }
 
     pub fn has_lost(&self, member: NodeId) -> bool {
