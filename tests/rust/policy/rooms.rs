@@ -188,6 +188,18 @@ fn the_view_and_the_elector_read_no_clock_share_nothing_and_never_wait() {
     }
 }
 
+#[test]
+fn only_the_formats_of_the_transport_build_or_match_its_twins() {
+    let calls = ["PeerCall::Lock", "PeerCall::Waits", "PeerCall::Queues", "PeerCall::Chains", "OpExtra::"];
+    let answers =
+        ["PeerAnswer::Decided", "PeerAnswer::Each", "PeerAnswer::Waits", "PeerAnswer::Queues", "PeerAnswer::Chains"];
+    for (name, text) in files(RAFT).into_iter().filter(|(name, _)| name != "transport/peer/formats.rs") {
+        for (number, line) in code_lines(&text) {
+            assert!(!calls.iter().chain(&answers).any(|twin| line.contains(twin)), "{name}:{number}");
+        }
+    }
+}
+
 /// Otherwise the programs of the simulator would share it, even across seeds.
 #[test]
 fn each_static_of_the_client_has_a_value_for_each_process() {

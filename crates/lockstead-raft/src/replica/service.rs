@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{MemberChange, MemberError, MemberRequest};
-use lockstead_core::insight::QueuesAsk;
 use lockstead_core::{ClusterId, GiveBack, Incarnation, Level, NodeId};
 
 use super::Replica;
@@ -12,7 +11,7 @@ use crate::cluster::consensus::member;
 use crate::cluster::driver;
 use crate::cluster::view::PeerView;
 use crate::storage::store::Machine;
-use crate::transport::peer::{Advertised, EligibilityReport, NodeCard, OpExtra, PeerAnswer, PeerCall, PeerService};
+use crate::transport::peer::{Advertised, EligibilityReport, NodeCard, PeerAnswer, PeerCall, PeerService, Request};
 use crate::types::Member;
 
 /// How long the leader may wait for a node that it was asked to take in.
@@ -75,41 +74,27 @@ impl PeerService for Arc<Replica> {
     }
 
     async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
-        match call {
-            PeerCall::Lock(by, op) | PeerCall::Lock2(by, op) => {
-                self.requests.decide_for_peer(by, vec![op], time_left).await
-            }
-            PeerCall::Lock4(by, op, extras) => {
-                self.requests.decide_for_peer(by, vec![OpExtra::put_back(&extras, op)], time_left).await
-            }
-            PeerCall::Locks(by, ops) => {
-                let ops = ops.into_iter().map(|(op, extras)| OpExtra::put_back(&extras, op)).collect();
-                self.requests.decide_for_peer(by, ops, time_left).await
-            }
-            PeerCall::Change(request) => self.members.change(request, time_left).await,
-            PeerCall::Record { node_id, member } => self.members.record(node_id, &member).await,
-            PeerCall::Restate => self.leader.restate(time_left).await,
-            PeerCall::ReadPoint => self.leader.read_point().await,
-            PeerCall::Waits { shown_max } => {
-                let report = self.leader.queues(&QueuesAsk::of_all(shown_max)).await;
-                report.map_or(PeerAnswer::NotLeader, |report| PeerAnswer::Waits(report.into()))
-            }
-            PeerCall::Queues(ask) => self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues),
-            PeerCall::Chains(ask) => self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::chains),
-            PeerCall::Refusals(counts) => self.leader.count_refusals(&counts).await,
-            PeerCall::Top(ask) => self.leader.top(ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Top),
-            PeerCall::Script(call) => self.scripts.answer(call),
-            PeerCall::Raise(level) => self.members.raise(level, time_left).await,
-            PeerCall::Mark(level) => {
+        match Request::from(call) {
+            Request::Decide(by, ops) => self.requests.decide_for_peer(by, ops, time_left).await,
+            Request::Change(request) => self.members.change(request, time_left).await,
+            Request::Record { node_id, member } => self.members.record(node_id, &member).await,
+            Request::Restate => self.leader.restate(time_left).await,
+            Request::ReadPoint => self.leader.read_point().await,
+            Request::Queues(ask, form) => self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, form),
+            Request::Refusals(counts) => self.leader.count_refusals(&counts).await,
+            Request::Top(ask) => self.leader.top(ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Top),
+            Request::Script(call) => self.scripts.answer(call),
+            Request::Raise(level) => self.members.raise(level, time_left).await,
+            Request::Mark(level) => {
                 self.node.mark(level).await.map_or(PeerAnswer::OutcomeUnknown, |()| PeerAnswer::AtLevel)
             }
-            PeerCall::Status => PeerAnswer::Status(self.node.assess(|view, own| view.own_status(own))),
-            PeerCall::Progress => PeerAnswer::Progress(self.node.assess(PeerView::own_progress)),
-            PeerCall::Priority => PeerAnswer::Priority(self.node.own_priority()),
-            PeerCall::Dial(node_id) => PeerAnswer::Dialed { answers: driver::dial(&self.node, node_id).await },
-            PeerCall::Promote(node_id) => self.members.promote(node_id, time_left).await,
-            PeerCall::History { upto, offset } => PeerAnswer::History(self.archive.part(upto, offset).await),
-            PeerCall::Eligibility => PeerAnswer::Eligibility(EligibilityReport {
+            Request::Status => PeerAnswer::Status(self.node.assess(|view, own| view.own_status(own))),
+            Request::Progress => PeerAnswer::Progress(self.node.assess(PeerView::own_progress)),
+            Request::Priority => PeerAnswer::Priority(self.node.own_priority()),
+            Request::Dial(node_id) => PeerAnswer::Dialed { answers: driver::dial(&self.node, node_id).await },
+            Request::Promote(node_id) => self.members.promote(node_id, time_left).await,
+            Request::History { upto, offset } => PeerAnswer::History(self.archive.part(upto, offset).await),
+            Request::Eligibility => PeerAnswer::Eligibility(EligibilityReport {
                 complete: self.node.machine.with(Machine::is_complete),
                 votes: self.node.may_vote(),
             }),

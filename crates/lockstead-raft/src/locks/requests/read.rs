@@ -8,16 +8,13 @@ use std::future::Future;
 use std::time::Duration;
 
 use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
-use lockstead_core::{Level, Table, Target};
+use lockstead_core::{Level, Table};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, timeout_at};
 
 use super::Requests;
 use crate::error::SubmitError;
 use crate::transport::peer::{PeerAnswer, PeerCall};
-
-/// An older leader is asked for this many queues if the caller may read only some.
-const FILTERED_MAX: usize = 1_000;
 
 impl Requests {
     /// Shows the table as it is at some moment after this call.
@@ -58,18 +55,10 @@ impl Requests {
 
     /// Asks the leader who waits for which locks. One of an older release tells less.
     pub(crate) async fn queues(&self, ask: QueuesAsk, time_left: Duration) -> Result<QueueReport, SubmitError> {
-        let call = |level| match level {
-            _ if level >= Level::FIVE => Some(PeerCall::Chains(ask.clone())),
-            _ if level >= Level::FOUR => Some(PeerCall::Queues(ask.clone())),
-            _ if ask.lock.is_some() => None,
-            _ if ask.readable.has(Target::Cluster) => Some(PeerCall::Waits { shown_max: ask.shown_max }),
-            _ => Some(PeerCall::Waits { shown_max: FILTERED_MAX }),
-        };
-        let here = || async { self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::Queues) };
-        match self.ask_leaders(call, Instant::now() + time_left, here).await? {
-            Some(PeerAnswer::Waits(waits)) => Ok(QueueReport::of_summary(waits, &ask)),
-            answer => Ok(answer.and_then(PeerAnswer::into_report).unwrap_or_default()),
-        }
+        let call = |level| PeerCall::queues(&ask, level);
+        let here = || async { self.leader.queues(&ask).await.map_or(PeerAnswer::NotLeader, PeerAnswer::chains) };
+        let answer = self.ask_leaders(call, Instant::now() + time_left, here).await?;
+        Ok(answer.and_then(|answer| answer.into_queues(&ask)).unwrap_or_default())
     }
 
     /// Asks the leader for the highest figures; `None` if it is of an older release.
@@ -102,13 +91,8 @@ impl Requests {
             let is_here = leader.id == self.node.id();
             let level = if is_here { Level::NEWEST } else { Level::announced_in(&leader.member.version) };
             let Some(call) = call(level) else { return Ok(None) };
-            if let Ok(
-                answer @ (PeerAnswer::ReadPoint { .. }
-                | PeerAnswer::Waits(_)
-                | PeerAnswer::Queues(_)
-                | PeerAnswer::Chains(..)
-                | PeerAnswer::Top(_)),
-            ) = self.node.ask(&leader, call, ends, |_| answer_here()).await
+            if let Ok(answer) = self.node.ask(&leader, call, ends, |_| answer_here()).await
+                && answer.is_result_of_read()
             {
                 return Ok(Some(answer));
             }

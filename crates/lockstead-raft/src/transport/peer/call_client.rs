@@ -17,7 +17,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use super::call_server::{CALLS_MAX, LinkAnswer, LinkCall};
-use super::calls::AcquiredLocks;
+use super::formats::AcquiredLocks;
 use super::frame::{Connection, FrameReader, FrameWriter, append_frame, malformed};
 use super::{PeerAnswer, PeerCall, lock};
 use crate::host::millis;

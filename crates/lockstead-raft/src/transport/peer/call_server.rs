@@ -23,7 +23,8 @@ use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 use super::call_client::LinkTiming;
-use super::calls::{AcquiredLocks, SentCall};
+use super::calls::SentCall;
+use super::formats::AcquiredLocks;
 use super::frame::{Connection, FrameReader, FrameWriter, append_frame, malformed};
 use super::{PeerAnswer, PeerCall, PeerService, lock};
 

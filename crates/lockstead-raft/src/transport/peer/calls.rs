@@ -7,18 +7,17 @@
 //!    that is released already won't do (see `lockstead_core::level`).
 //! 3. Add its bytes to `calls_lie_in_these_bytes` in `peer/golden_tests.rs`, and those of a new answer to
 //!    `answers_lie_in_these_bytes`.
-//! 4. Add an arm to `answer` in `replica/service.rs`, which passes the call to the room that it belongs to.
+//! 4. Decode it in `formats.rs`, and add an arm to `answer` in `replica/service.rs`, which passes it to its room.
 //! 5. Send it to the leader with `Node::ask`, or to any member with `node.links.ask`. If the other node's level is too
 //!    low, that fails with `LinkError::NotSent`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{MemberAnswer, MemberRefusal, MemberRequest};
-use lockstead_core::insight::{CallerHolds, Link, LinkExtra, QueueReport, QueuesAsk, Top, TopAsk};
+use lockstead_core::insight::{CallerHolds, LinkExtra, QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{
     Caller, ClusterId, GiveBack, Incarnation, Level, LockKey, NodeId, Op, Outcome, Waits, WallTime, v1,
 };
@@ -113,104 +112,6 @@ pub(crate) enum OpExtra {
     Holds(CallerHolds),
 }
 
-impl OpExtra {
-    /// Takes the fields out of a request that its released bytes have no room for.
-    fn take_out(mut op: Op) -> (Op, Vec<Self>) {
-        let mut extras = Vec::new();
-        if let Op::Acquire(acquire) = &mut op {
-            extras.extend(std::mem::take(&mut acquire.continued).then_some(Self::Continued));
-            extras.extend(acquire.sequence.take().map(Self::Sequence));
-            extras.extend(acquire.holds.take().map(|holds| Self::Holds(Arc::unwrap_or_clone(holds))));
-        }
-        (op, extras)
-    }
-
-    /// Undoes [`OpExtra::take_out`].
-    pub(crate) fn put_back(extras: &[Self], mut op: Op) -> Op {
-        if let Op::Acquire(acquire) = &mut op {
-            for extra in extras {
-                match extra {
-                    Self::Continued => acquire.continued = true,
-                    Self::Sequence(number) => acquire.sequence = Some(*number),
-                    Self::Holds(holds) => acquire.holds = Some(Arc::new(holds.clone())),
-                }
-            }
-        }
-        op
-    }
-}
-
-impl PeerCall {
-    /// Returns the call for a request, in the oldest form that can carry all of it.
-    pub(crate) fn decide(by: Caller, op: Op) -> Self {
-        match OpExtra::take_out(op) {
-            (op, extras) if !extras.is_empty() => Self::Lock4(by, op, extras),
-            (op, _) if op.level() == Level::ONE => Self::Lock(by, op),
-            (op, _) => Self::Lock2(by, op),
-        }
-    }
-
-    /// Returns the call for one or more requests. Several need level 4.
-    pub(crate) fn decide_all(by: Caller, ops: Vec<Op>) -> Self {
-        match <[Op; 1]>::try_from(ops) {
-            Ok([op]) => Self::decide(by, op),
-            Err(ops) => Self::Locks(by, ops.into_iter().map(OpExtra::take_out).collect()),
-        }
-    }
-
-    /// Leaves out the hints that a node of this level doesn't know. They decide nothing, so the request goes on.
-    pub(super) fn without_hints_above(mut self, level: Level) -> Self {
-        if level >= Level::FIVE {
-            return self;
-        }
-        let is_known = |extra: &OpExtra| !matches!(extra, OpExtra::Holds(_));
-        match &mut self {
-            Self::Lock4(_, _, extras) => extras.retain(is_known),
-            Self::Locks(_, ops) => ops.iter_mut().for_each(|(_, extras)| extras.retain(is_known)),
-            _ => {}
-        }
-        match self {
-            Self::Lock4(by, op, extras) if extras.is_empty() => Self::decide(by, op),
-            call => call,
-        }
-    }
-
-    /// The level that the other node must have announced. A node closes the whole connection if it gets a call that it
-    /// doesn't know.
-    pub(super) fn level(&self) -> Level {
-        match self {
-            Self::Lock(..)
-            | Self::Change(_)
-            | Self::Record { .. }
-            | Self::Restate
-            | Self::Eligibility
-            | Self::ReadPoint
-            | Self::Waits { .. } => Level::ONE,
-            Self::Raise(_) | Self::Mark(_) | Self::Status => Level::TWO,
-            Self::Lock2(_, op) => op.level().max(Level::TWO),
-            Self::Progress | Self::History { .. } => Level::THREE,
-            Self::Lock4(_, op, _) => op.level().max(Level::FOUR),
-            Self::Locks(_, ops) => ops.iter().map(|(op, _)| op.level()).fold(Level::FOUR, Level::max),
-            Self::Dial(_) | Self::Promote(_) | Self::Priority | Self::Queues(_) | Self::Top(_) | Self::Script(_) => {
-                Level::FOUR
-            }
-            Self::Chains(_) | Self::Refusals(_) => Level::FIVE,
-        }
-    }
-
-    /// For each request of the call its lock, if it is an acquire.
-    pub(super) fn acquired_locks(&self) -> AcquiredLocks {
-        match self {
-            Self::Lock(_, op) | Self::Lock2(_, op) | Self::Lock4(_, op, _) => vec![op.acquired_lock().cloned()],
-            Self::Locks(_, ops) => ops.iter().map(|(op, _)| op.acquired_lock().cloned()).collect(),
-            _ => Vec::new(),
-        }
-    }
-}
-
-/// See [`PeerCall::acquired_locks`].
-pub(super) type AcquiredLocks = Vec<Option<LockKey>>;
-
 /// What became of a request at the leader: its outcome and how long it waited there, in milliseconds.
 pub(crate) type Forwarded = Result<(Outcome, u64), NoDecision>;
 
@@ -293,79 +194,6 @@ pub(crate) enum PeerAnswer {
     Chains(QueueReport, Vec<Vec<LinkExtra>>),
     /// The refusals were counted.
     Counted,
-}
-
-fn links_of(report: &mut QueueReport) -> impl Iterator<Item = &mut Link> {
-    report.shown.iter_mut().flat_map(|queue| &mut queue.chain)
-}
-
-impl PeerAnswer {
-    pub(crate) fn chains(mut report: QueueReport) -> Self {
-        let extras = links_of(&mut report).map(|link| std::mem::take(&mut link.extras)).collect();
-        Self::Chains(report, extras)
-    }
-
-    /// The report on the queues, in either of its forms.
-    pub(crate) fn into_report(self) -> Option<QueueReport> {
-        match self {
-            Self::Queues(report) => Some(report),
-            Self::Chains(mut report, extras) => {
-                links_of(&mut report).zip(extras).for_each(|(link, extras)| link.extras = extras);
-                Some(report)
-            }
-            _ => None,
-        }
-    }
-
-    /// Returns the answer for an outcome, in the oldest form that can carry all of it.
-    pub(crate) fn decided(outcome: Outcome, waited_ms: u64) -> Self {
-        if outcome.level() == Level::ONE {
-            Self::Decided { outcome, waited_ms }
-        } else {
-            Self::Decided2 { outcome, waited_ms }
-        }
-    }
-
-    /// Returns the answer to a call that [`PeerCall::decide_all`] has made.
-    pub(crate) fn of_all(each: Vec<Forwarded>) -> Self {
-        match <[Forwarded; 1]>::try_from(each) {
-            Ok([Ok((outcome, waited_ms))]) => Self::decided(outcome, waited_ms),
-            Ok([Err(NoDecision::NotLeader)]) => Self::NotLeader,
-            Ok([Err(NoDecision::NoQuorum)]) => Self::NoQuorum,
-            Ok([Err(NoDecision::OutcomeUnknown)]) => Self::OutcomeUnknown,
-            Ok([Err(NoDecision::Founding)]) => Self::Founding,
-            Err(each) => Self::Each(each),
-        }
-    }
-
-    /// Undoes [`PeerAnswer::of_all`] for a call with `count` requests.
-    pub(crate) fn into_each(self, count: usize) -> Vec<Forwarded> {
-        let why = match self {
-            Self::Each(each) if each.len() == count => return each,
-            Self::Decided { outcome, waited_ms } | Self::Decided2 { outcome, waited_ms } if count == 1 => {
-                return vec![Ok((outcome, waited_ms))];
-            }
-            Self::NotLeader => NoDecision::NotLeader,
-            Self::NoQuorum => NoDecision::NoQuorum,
-            Self::Founding => NoDecision::Founding,
-            _ => NoDecision::OutcomeUnknown,
-        };
-        vec![Err(why); count]
-    }
-
-    /// Returns the give-backs to send for its fresh grants if this answer never reaches its caller.
-    pub(super) fn give_backs(&self, locks: &AcquiredLocks) -> Vec<GiveBack> {
-        let give_back = |outcome: &Outcome, lock: &Option<LockKey>| outcome.give_back(lock.as_ref()?);
-        match self {
-            Self::Decided { outcome, .. } | Self::Decided2 { outcome, .. } => {
-                locks.iter().filter_map(|lock| give_back(outcome, lock)).collect()
-            }
-            Self::Each(each) => {
-                each.iter().zip(locks).filter_map(|(one, lock)| give_back(&one.as_ref().ok()?.0, lock)).collect()
-            }
-            _ => Vec::new(),
-        }
-    }
 }
 
 /// The result of restating every live record.

@@ -19,6 +19,7 @@ mod call_client;
 mod call_server;
 mod calls;
 mod dial;
+mod formats;
 mod frame;
 mod hello;
 mod link;
@@ -34,10 +35,11 @@ mod golden_tests;
 
 pub use calls::ScriptCall;
 pub(crate) use calls::{
-    EligibilityReport, NoDecision, OpExtra, PeerAnswer, PeerCall, PeerService, PriorityReport, ProgressReport,
-    Restated, StatusReport,
+    EligibilityReport, NoDecision, PeerAnswer, PeerCall, PeerService, PriorityReport, ProgressReport, Restated,
+    StatusReport,
 };
 pub(crate) use dial::{DialError, DialEvent, Dialer, Found, PeerVerdict};
+pub(crate) use formats::Request;
 pub(crate) use hello::{Advertised, NodeCard, RefusedWhy};
 pub(crate) use link::CallLinks;
 pub(crate) use network::{Pause, PeerNetworkFactory};
