@@ -9,7 +9,6 @@
 
 use super::Limits;
 use super::decide::RoundBuilder;
-use crate::level::Level;
 use crate::request::{Limited, Outcome};
 
 /// A request for room under a limit. All numbers are in the limit's unit.
@@ -34,7 +33,7 @@ impl RoundBuilder<'_> {
     /// Checks that a limit or its reserve has room.
     pub(super) fn check_room(&self, what: Limited, demand: &Demand) -> Result<(), Outcome> {
         let Demand { limit, current, own, more } = *demand;
-        let reserve = if self.view.table().level() >= Level::FIVE { Limits::reserve(limit) } else { 0 };
+        let reserve = if self.view.table().level().has_reserves() { Limits::reserve(limit) } else { 0 };
         let reserve_left = reserve.saturating_sub(current.saturating_sub(limit));
         if more == 0 || current + more <= limit || own + more <= reserve_left {
             Ok(())

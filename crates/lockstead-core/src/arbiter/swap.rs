@@ -2,7 +2,6 @@
 
 use super::decide::RoundBuilder;
 use crate::keys::{Caller, Denied, Target, Verb};
-use crate::level::Level;
 use crate::name::{KeyName, LockKey, Metadata};
 use crate::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
 use crate::redisson::locks_of_latch;
@@ -53,7 +52,7 @@ impl RoundBuilder<'_> {
         if let Err(refusal) = self.check_changes(swap, key) {
             return self.answer(number, waited_ms, refusal);
         }
-        if swap.only_ends() && self.view.table().level() >= Level::THREE {
+        if swap.only_ends() && self.view.table().level().stores_end_details() {
             self.entry.push(&Record::EndedBy(swap.request_id.clone()));
         }
         for step in &swap.steps {

@@ -94,11 +94,13 @@ impl Jobs {
     /// Leaves out what a level can't store.
     pub fn lower_to(&mut self, level: Level) {
         for mut job in self.by_lock.values().map(|job| Job::clone(job)).collect::<Vec<_>>() {
-            if level < Level::THREE {
+            if !level.stores_job_keys() {
                 self.set_key(&job.lock, None);
+            }
+            if !level.stores_job_notes() {
                 job.notes = JobNotes::default();
             }
-            self.put(if level < Level::FOUR { job.with_one_span() } else { job });
+            self.put(if level.stores_earlier_spans() { job } else { job.with_one_span() });
         }
     }
 
