@@ -14,6 +14,7 @@ mod compat;
 pub mod encoding;
 pub mod events;
 mod fence_lift;
+mod formats;
 pub mod history;
 pub mod identity;
 mod ids;

@@ -332,41 +332,6 @@ pub enum DropExtra {
 }
 
 impl Record {
-    /// The result that an `ExtendedDrop` reports.
-    pub(crate) fn result(&self) -> Option<RunResult> {
-        let Self::ExtendedDrop { extras, .. } = self else { return None };
-        extras.first().map(|DropExtra::Result(result)| *result)
-    }
-
-    /// The record of a job, in the oldest form that can carry all of it.
-    pub(crate) fn of_job(mut job: Job) -> Self {
-        if !job.has_notes() {
-            return Self::Job(Box::new(job));
-        }
-        let extras = job.extras();
-        let notes = JobNotes { earlier: Vec::new(), ..std::mem::take(&mut job.notes) };
-        if extras.is_empty() {
-            Self::NotedJob(Box::new((job, notes)))
-        } else {
-            Self::ExtendedJob(Box::new((job, notes, extras)))
-        }
-    }
-
-    /// The lowest level whose batches can carry it.
-    #[must_use]
-    pub fn level(&self) -> Level {
-        match self {
-            Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if hold.waited_ms > 0 => Level::FOUR,
-            Self::Hold(hold) | Self::Restate(Live::Hold(hold)) if !hold.extent.is_empty() => Level::TWO,
-            Self::Job(_) | Self::ForgetJob(_) => Level::TWO,
-            Self::JobKey(..) | Self::NotedJob(_) | Self::EndTime(_) | Self::BrokenBy(_) | Self::EndedBy(_) => {
-                Level::THREE
-            }
-            Self::ExtendedJob(_) | Self::Renew { .. } | Self::ExtendedDrop { .. } | Self::Notes(..) => Level::FOUR,
-            Self::Hold(_) | Self::Restate(_) | Self::Drop { .. } | Self::Key(_) => Level::ONE,
-        }
-    }
-
     /// Bytes that a hold takes in a batch when it is restated.
     #[must_use]
     pub fn restated_bytes(hold: &Hold) -> u64 {

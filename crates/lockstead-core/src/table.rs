@@ -20,13 +20,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use serde::{Deserialize, Serialize};
 
 use crate::events::{Event, Position};
+use crate::formats::records::Fact;
 use crate::identity::NodeId;
 use crate::jobs::{Job, Jobs};
 use crate::keys::Keys;
 use crate::level::Level;
 use crate::name::{KeyName, LockKey, Metadata, OwnerName, listed};
 use crate::notes::Notes;
-use crate::record::{Batch, BatchError, Hold, Live, Record};
+use crate::record::{Batch, BatchError, Hold, Record};
 use crate::residue::Residue;
 use crate::units::{Fence, LeaseTime, Ttl};
 
@@ -138,41 +139,39 @@ impl Table {
         let (mut end_time, mut broken_by, mut ended_by) = (None, None, None);
         for (number, record) in (0..).zip(batch.records) {
             let position = Position::of_record(index, number);
-            match record {
-                Record::Hold(mut hold) => {
+            match record.into_fact() {
+                Fact::Hold(mut hold) => {
                     self.share_texts(&mut hold);
                     let before = self.state(index, hold.clone());
                     let event = Event::of_statement(position, before.as_ref(), hold);
                     observe(batch.time, event.completed(self, end_time, broken_by.take()));
                 }
-                Record::Renew { fence, ttl, deadline } => {
+                Fact::Renew { fence, ttl, deadline } => {
                     if let Some(hold) = self.renew(fence, ttl, deadline)
                         && renewals == Renewals::Reported
                     {
                         observe(batch.time, Event::of_renewal(position, hold));
                     }
                 }
-                Record::Restate(Live::Hold(mut hold)) => {
+                Fact::Restate(mut hold) => {
                     self.share_texts(&mut hold);
                     self.state(index, hold);
                 }
-                Record::Drop { ref lock, fence, reason } | Record::ExtendedDrop { ref lock, fence, reason, .. } => {
+                Fact::Drop { lock, fence, reason, result } => {
                     let swap = ended_by.take();
-                    if let Some(hold) = self.drop_hold(lock, fence) {
+                    if let Some(hold) = self.drop_hold(&lock, fence) {
                         let event = Event { swap, ..Event::of_drop(position, hold, reason) };
-                        observe(batch.time, event.completed(self, end_time, None).with_result(record.result()));
+                        observe(batch.time, event.completed(self, end_time, None).with_result(result));
                     }
                 }
-                Record::Key(key) => self.residue.keys.put(key),
-                Record::Job(job) => self.residue.jobs.put(*job),
-                Record::ForgetJob(lock) => self.residue.jobs.forget(&lock),
-                Record::JobKey(lock, key) => self.residue.jobs.set_key(&lock, Some(key)),
-                Record::NotedJob(noted) => self.residue.jobs.put(Job { notes: noted.1, ..noted.0 }),
-                Record::ExtendedJob(parts) => self.residue.jobs.put(Job::from_parts(parts.0, parts.1, parts.2)),
-                Record::Notes(lock, notes) => self.residue.notes.put(lock, *notes),
-                Record::EndTime(time) => end_time = Some(time),
-                Record::BrokenBy(key) => broken_by = Some(key),
-                Record::EndedBy(swap) => ended_by = Some(swap),
+                Fact::Key(key) => self.residue.keys.put(key),
+                Fact::Job(job) => self.residue.jobs.put(job),
+                Fact::ForgetJob(lock) => self.residue.jobs.forget(&lock),
+                Fact::JobKey(lock, key) => self.residue.jobs.set_key(&lock, Some(key)),
+                Fact::Notes(lock, notes) => self.residue.notes.put(lock, *notes),
+                Fact::EndTime(time) => end_time = Some(time),
+                Fact::BrokenBy(key) => broken_by = Some(key),
+                Fact::EndedBy(swap) => ended_by = Some(swap),
             }
         }
         assert!(self.orders.have(self.fences.len()), "invariant 3 of the table");

@@ -4,7 +4,7 @@ use super::*;
 
 use crate::Extent;
 use crate::name::{LockName, Metadata};
-use crate::record::{Cooldown, DropReason, Mode};
+use crate::record::{Cooldown, DropReason, Live, Mode};
 use crate::units::{Token, Ttl, WallTime};
 
 fn lock(name: &str) -> LockKey {
