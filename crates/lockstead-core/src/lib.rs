@@ -43,6 +43,7 @@ pub use arbiter::{Arbiter, Decided, Limits, Now, Restating, Round, WaitedFor, Wa
 pub use compat::Drain;
 pub use compat::SessionId;
 pub use fence_lift::LIFT_MAX;
+pub use formats::outcomes::OutcomeView;
 pub use identity::{ClusterId, Incarnation, NodeId};
 pub use jobs::Jobs;
 pub use keys::{

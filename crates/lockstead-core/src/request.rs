@@ -11,8 +11,8 @@ use crate::level::Level;
 use crate::name::{BreakReason, LockKey, Metadata, OwnerName, RequestId};
 use crate::notes::{LockNotes, LockPause, NoteChange, Sequenced};
 use crate::record::Mode;
+use crate::shown::Unshown;
 pub use crate::shown::{HeldBy, HolderView, LockView, WaiterView};
-use crate::shown::{TermsView, Unshown};
 use crate::swap::{Found, Swap};
 use crate::terms::{Extent, Terms};
 use crate::units::{Fence, LocalTime, Token, Ttl, WallTime};
@@ -289,6 +289,9 @@ pub struct Answer {
 }
 
 /// What became of a request: a refusal is an answer, not an error.
+///
+/// Nodes send it to each other, so some variants have twins, such as `Got` and `GotPart`. Match [`Outcome::view`], which
+/// has none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
     /// The lock is the caller's.
@@ -388,74 +391,6 @@ pub enum Limited {
     Sequences,
     /// Locks whose sequence number was granted to the caller's key.
     SequencesOfKey,
-}
-
-impl Outcome {
-    /// The lowest level whose frames can carry it whole. In a cluster of level 1 that is always 1.
-    #[must_use]
-    pub fn level(&self) -> Level {
-        let plain = TermsView::default();
-        let are_plain = |holders: &[HolderView]| holders.iter().all(|holder| holder.terms == plain);
-        let is_old = match self {
-            Self::FailedCheck(_) => return Level::FIVE,
-            Self::Cancelled
-            | Self::CancelNoted
-            | Self::Paused(..)
-            | Self::Superseded(..)
-            | Self::GotNoted(..)
-            | Self::LimitExceeded { what: Limited::Pauses | Limited::Sequences | Limited::SequencesOfKey, .. } => {
-                return Level::FOUR;
-            }
-            Self::LimitExceeded { what: Limited::JobsOfKey, .. }
-            | Self::JobRefused(JobRefusal::Paused(_))
-            | Self::GrantedFromPool(..) => return Level::THREE,
-            Self::Got(view) | Self::GotPart(view, _) if view.waiters.iter().any(|waiter| waiter.terms.is_pool) => {
-                return Level::THREE;
-            }
-            Self::Held(HeldBy { holders, unshown, lock, running_period, .. }) => {
-                are_plain(holders) && *unshown == Unshown::default() && lock.is_none() && running_period.is_none()
-            }
-            Self::Got(view) => are_plain(&view.holders) && view.waiters.iter().all(|waiter| waiter.terms == plain),
-            Self::NeedsUpgrade
-            | Self::DeniedFurther { .. }
-            | Self::BrokenSeveral(..)
-            | Self::GotPart(..)
-            | Self::JobChanged
-            | Self::JobRefused(_)
-            | Self::Swapped
-            | Self::Seen(_)
-            | Self::OtherKey
-            | Self::LimitExceeded { what: Limited::Jobs | Limited::JobBytes, .. } => false,
-            Self::Granted(_)
-            | Self::LimitExceeded { .. }
-            | Self::RequestIdReused
-            | Self::Released
-            | Self::Renewed(_)
-            | Self::NotHolder
-            | Self::NotHeld
-            | Self::GaveBack
-            | Self::Broken(_)
-            | Self::Denied(_)
-            | Self::KeyChanged
-            | Self::KeyRefused(_) => true,
-        };
-        if is_old { Level::ONE } else { Level::TWO }
-    }
-
-    /// What gives this outcome of a request for `lock` back if it reaches nobody: only a grant that nobody else was
-    /// told of can be given back.
-    #[must_use]
-    pub fn give_back(&self, lock: &LockKey) -> Option<GiveBack> {
-        let grant = self.grant().filter(|grant| grant.fresh)?;
-        let lock = if let Self::GrantedFromPool(_, granted) = self { granted } else { lock };
-        Some(GiveBack { lock: lock.clone(), fence: grant.fence, term: grant.term })
-    }
-
-    /// The grant, whether or not it is from a pool.
-    #[must_use]
-    pub fn grant(&self) -> Option<&Grant> {
-        if let Self::Granted(grant) | Self::GrantedFromPool(grant, _) = self { Some(grant) } else { None }
-    }
 }
 
 /// A grant, fresh, repeated or renewed.

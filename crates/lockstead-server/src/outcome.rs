@@ -2,11 +2,11 @@
 
 use lockstead_api::{
     AcquireAnswer, AcquireRequest, Blocker, BreakAnswer, BrokenHold, ChangeJobAnswer, ErrorBody, ErrorCode, Granted,
-    KeyAnswer, LockState, NewerCode, PauseBody, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
+    KeyAnswer, NewerCode, PauseBody, Refusal, ReleaseAnswer, RenewAnswer, RunBody, rfc3339,
 };
 use lockstead_core::jobs::{Due, Job, JobRefusal, Pause};
-use lockstead_core::{Cancel, Denied, Level, LockView, Outcome, Target, Unshown};
-use lockstead_raft::{Reply, SubmitError};
+use lockstead_core::{Cancel, Level, LockKey, LockView, OutcomeView, Target};
+use lockstead_raft::SubmitError;
 use serde::Serialize;
 
 use crate::claim::Claim;
@@ -86,84 +86,73 @@ impl RequestEcho {
 /// The JSON body for a successful outcome, or the error for a refusal.
 pub(crate) fn body_of(
     RequestEcho { name, names, newest_feature, ttl_warning, run, chain, .. }: RequestEcho,
-    reply: Reply,
+    outcome: OutcomeView<'_>,
+    waited_ms: u64,
 ) -> Result<Vec<u8>, Refused> {
-    let Reply { outcome, waited_ms } = reply;
     let waited_ms = waited_ms + run.as_ref().map_or(0, |run| run.waited_before_ms);
     let warnings = run.as_ref().map(|run| run.warnings.clone()).unwrap_or_default();
     let (name, run) = (name.as_str(), run.as_ref().map(|run| (&run.due, run.period)));
     let refused = match outcome {
         // A hold with no time left may be over already, so the client must not be told that it has the lock.
-        _ if outcome.grant().is_some_and(|grant| grant.left_ms == 0) => return Err(SubmitError::OutcomeUnknown.into()),
-        Outcome::Renewed(renewal) if renewal.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
-        Outcome::Granted(grant) => {
-            let mut granted = Granted::new(AcquireAnswer::new(name, &grant, waited_ms), names);
+        OutcomeView::Granted { grant, .. } if grant.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
+        OutcomeView::Renewed(renewal) if renewal.left_ms == 0 => return Err(SubmitError::OutcomeUnknown.into()),
+        OutcomeView::Granted { grant, from_pool } => {
+            let name = from_pool.map_or(name, LockKey::name);
+            let mut granted = Granted::new(AcquireAnswer::new(name, grant, waited_ms), names);
             granted.period = run.map(|(_, period)| rfc3339(period.begins));
             granted.next_period = run.map(|(_, period)| rfc3339(period.ends));
             granted.warnings = warnings;
-            return Ok(grant_body(granted, ttl_warning));
+            granted.warnings.extend(ttl_warning.map(str::to_owned));
+            return Ok(encoded(&granted));
         }
-        Outcome::GrantedFromPool(grant, lock) => {
-            return Ok(grant_body(
-                Granted::new(AcquireAnswer::new(lock.name(), &grant, waited_ms), names),
-                ttl_warning,
-            ));
+        OutcomeView::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, renewal))),
+        OutcomeView::Released => return Ok(encoded(&ReleaseAnswer { name: name.to_owned() })),
+        OutcomeView::Got { view, notes: Some(notes), .. } if *view == LockView::default() => {
+            return Err(not_held("", Some(notes)).into());
         }
-        Outcome::Renewed(renewal) => return Ok(encoded(&RenewAnswer::new(name, &renewal))),
-        Outcome::Released => return Ok(encoded(&ReleaseAnswer { name: name.to_owned() })),
-        Outcome::Got(view) => return Ok(lock_state(LockState::new(name, &view, Unshown::default()), chain)),
-        Outcome::GotPart(view, unshown) => return Ok(lock_state(LockState::new(name, &view, unshown), chain)),
-        Outcome::GotNoted(view, _, notes) if view == LockView::default() => {
-            return Err(not_held("", Some(&notes)).into());
+        OutcomeView::Got { view, unshown, notes } => {
+            let mut state = noted_state(name, view, unshown, notes);
+            state.chain = chain;
+            return Ok(encoded(&state));
         }
-        Outcome::GotNoted(view, unshown, notes) => {
-            return Ok(lock_state(noted_state(name, &view, unshown, Some(&notes)), chain));
+        OutcomeView::Paused(lock, pause) => return Err(of_run(notes::paused(lock, pause), run, warnings)),
+        OutcomeView::Superseded(lock, last) => return Err(notes::superseded(lock, last).into()),
+        OutcomeView::Broken { broken, locks } => {
+            return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), locks)));
         }
-        Outcome::Paused(lock, pause) => return Err(of_run(notes::paused(&lock, &pause), run, warnings)),
-        Outcome::Superseded(lock, last) => return Err(notes::superseded(&lock, &last).into()),
-        Outcome::Broken(broken) => return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &[]))),
-        Outcome::BrokenSeveral(broken, locks) => {
-            return Ok(encoded(&BrokenHold::new(BreakAnswer::new(name, &broken), &locks)));
-        }
-        Outcome::GaveBack | Outcome::CancelNoted => return Ok(encoded(&serde_json::Map::new())),
-        Outcome::KeyChanged => return Ok(encoded(&KeyAnswer { key: name.to_owned() })),
+        OutcomeView::GaveBack | OutcomeView::CancelNoted => return Ok(encoded(&serde_json::Map::new())),
+        OutcomeView::KeyChanged => return Ok(encoded(&KeyAnswer { key: name.to_owned() })),
         // Every client knows this code as "nothing was changed: try again".
-        Outcome::FailedCheck(why) => ErrorBody::new(
+        OutcomeView::FailedCheck(why) => ErrorBody::new(
             ErrorCode::NoLeader,
             format!("a bug: the leader has refused a wrong decision of its own: {why}"),
         ),
-        Outcome::KeyRefused(refusal) => ErrorBody::key_refused(refusal),
-        Outcome::Denied(denied) => ErrorBody::denied(denied, Target::Lock(name)),
-        Outcome::DeniedFurther { verb, lock: Some(lock) } => {
-            ErrorBody::denied(Denied::Lacks(verb), Target::Lock(lock.name()))
-        }
-        Outcome::DeniedFurther { verb, lock: None } => {
+        OutcomeView::KeyRefused(refusal) => ErrorBody::key_refused(refusal),
+        OutcomeView::Denied { why, lock } => ErrorBody::denied(why, Target::Lock(lock.map_or(name, LockKey::name))),
+        OutcomeView::DeniedUnnamed(verb) => {
             let message =
                 format!("this hold has several locks, and the key does not allow {:?} for all", verb.as_str());
             ErrorBody::new(ErrorCode::Forbidden, message)
         }
-        Outcome::Held(held) => return Err(of_run(Refusal::held(name, &held), run, warnings)),
-        Outcome::JobChanged => return Ok(encoded(&ChangeJobAnswer::new(name))),
-        Outcome::JobRefused(refusal) => {
-            let mut refusal = job_refused(&refusal, run);
+        OutcomeView::Held(held) => return Err(of_run(Refusal::held(name, held), run, warnings)),
+        OutcomeView::JobChanged => return Ok(encoded(&ChangeJobAnswer::new(name))),
+        OutcomeView::JobRefused(refusal) => {
+            let mut refusal = job_refused(refusal, run);
             refusal.more.warnings = warnings;
             return Err(refusal.into());
         }
-        Outcome::NeedsUpgrade => return Err(newest_feature.map_or_else(Refusal::needs_upgrade, needs_upgrade).into()),
-        Outcome::Cancelled => return Err(Refusal::from(NewerCode::Cancelled).into()),
-        Outcome::OtherKey => ErrorBody::new(ErrorCode::Forbidden, "this request_id was sent with another key"),
-        Outcome::Swapped | Outcome::Seen(_) => return Err(SubmitError::OutcomeUnknown.into()),
-        Outcome::NotHeld => return Err(not_held("", None).into()),
-        Outcome::NotHolder => not_holder(),
-        Outcome::LimitExceeded { what, limit, current } => ErrorBody::limit_exceeded(what, limit, current),
-        Outcome::RequestIdReused => request_id_reused(),
+        OutcomeView::NeedsUpgrade => {
+            return Err(newest_feature.map_or_else(Refusal::needs_upgrade, needs_upgrade).into());
+        }
+        OutcomeView::Cancelled => return Err(Refusal::from(NewerCode::Cancelled).into()),
+        OutcomeView::OtherKey => ErrorBody::new(ErrorCode::Forbidden, "this request_id was sent with another key"),
+        OutcomeView::Swapped | OutcomeView::Seen(_) => return Err(SubmitError::OutcomeUnknown.into()),
+        OutcomeView::NotHeld => return Err(not_held("", None).into()),
+        OutcomeView::NotHolder => not_holder(),
+        OutcomeView::LimitExceeded { what, limit, current } => ErrorBody::limit_exceeded(what, limit, current),
+        OutcomeView::RequestIdReused => request_id_reused(),
     };
     Err(refused.into())
-}
-
-fn grant_body(mut granted: Granted, ttl_warning: Option<&str>) -> Vec<u8> {
-    granted.warnings.extend(ttl_warning.map(str::to_owned));
-    encoded(&granted)
 }
 
 /// Adds what a `held` says about a schedule.
@@ -171,11 +160,6 @@ fn of_run(mut refusal: Refusal, run: Option<(&Due, Period)>, warnings: Vec<Strin
     refusal.more.period = run.map(|(_, period)| rfc3339(period.begins));
     refusal.more.warnings = warnings;
     refusal.into()
-}
-
-fn lock_state(mut state: LockState, chain: Vec<Blocker>) -> Vec<u8> {
-    state.chain = chain;
-    encoded(&state)
 }
 
 fn job_refused(refusal: &JobRefusal, run: Option<(&Due, Period)>) -> Refusal {

@@ -112,18 +112,15 @@ impl RoundBuilder<'_> {
             return self.show_noted(lock, by);
         }
         let (holders, unshown) = self.holders(lock, by, SHOWN_MAX);
-        match (LockView { holders, waiters: self.waiters(lock, by) }) {
-            view if view == LockView::default() => Outcome::NotHeld,
-            view if unshown.holders == 0 => Outcome::Got(view),
-            view => Outcome::GotPart(view, unshown),
-        }
+        let view = LockView { holders, waiters: self.waiters(lock, by) };
+        if view == LockView::default() { Outcome::NotHeld } else { Outcome::got(view, unshown, None) }
     }
 
     /// As [`Self::show_lock`], with the lock's notes, which may be empty.
     pub(super) fn show_noted(&self, lock: &LockKey, by: &Caller) -> Outcome {
         let (holders, unshown) = self.holders(lock, by, SHOWN_MAX);
         let notes = self.view.notes(lock).cloned().unwrap_or_default();
-        Outcome::GotNoted(LockView { holders, waiters: self.waiters(lock, by) }, unshown, Box::new(notes))
+        Outcome::got(LockView { holders, waiters: self.waiters(lock, by) }, unshown, Some(notes))
     }
 
     fn holders(&self, lock: &LockKey, by: &Caller, most: usize) -> (Vec<HolderView>, Unshown) {

@@ -30,9 +30,7 @@ impl RoundBuilder<'_> {
             // Whoever may take a lock may also set its latch.
             let as_latch = |denied| locks_of_latch(lock.name()).find_map(|name| on(&name).ok()).ok_or(denied);
             key = match on(lock.name()).or_else(as_latch) {
-                Err(Outcome::Denied(Denied::Lacks(verb))) => {
-                    Err(Outcome::DeniedFurther { verb, lock: Some(lock.clone()) })
-                }
+                Err(Outcome::Denied(Denied::Lacks(verb))) => Err(Outcome::denied_on(verb, lock)),
                 authorized => authorized,
             }?;
         }

@@ -18,7 +18,7 @@ mod work;
 
 use std::time::Duration;
 
-use lockstead_core::{Answer, Denied, LocalTime, Outcome, Round};
+use lockstead_core::{Answer, Denied, LocalTime, OutcomeView, Round};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -144,48 +144,47 @@ impl ReplicaMetrics {
 
     /// Counts an answer that this node decided as leader. A `continued` acquire is not refused when its time is over.
     pub(crate) fn count(&self, answer: &Answer, is_continued: bool) {
-        let code = match &answer.outcome {
-            Outcome::Granted(_) | Outcome::GrantedFromPool(..) => {
+        let code = match answer.outcome.view() {
+            OutcomeView::Granted { .. } => {
                 self.grants.inc();
                 return;
             }
-            Outcome::GaveBack => {
+            OutcomeView::GaveBack => {
                 self.give_backs.inc();
                 return;
             }
-            Outcome::FailedCheck(why) => {
+            OutcomeView::FailedCheck(why) => {
                 // Clients repeat the request, and must not flood the log.
                 if (self.failed_checks.inc() + 1).is_power_of_two() {
                     tracing::error!(target: LOG, "a bug: this leader has refused a wrong decision of its own: {why}");
                 }
                 return;
             }
-            Outcome::Held(held) if is_continued && !held.is_done => return,
-            Outcome::Paused(..) if is_continued => return,
-            Outcome::Held(_) | Outcome::Paused(..) => "held",
-            Outcome::Superseded(..) => "superseded",
-            Outcome::Cancelled => "cancelled",
-            Outcome::LimitExceeded { .. } => "limit_exceeded",
-            Outcome::RequestIdReused => "request_id_reused",
-            Outcome::NotHolder => "not_holder",
-            Outcome::Denied(Denied::UnknownKey) => "unauthenticated",
-            Outcome::Denied(Denied::Lacks(_)) | Outcome::DeniedFurther { .. } | Outcome::OtherKey => "forbidden",
-            Outcome::Released
-            | Outcome::Renewed(_)
-            | Outcome::Got(_)
-            | Outcome::NotHeld
-            | Outcome::Broken(_)
-            | Outcome::BrokenSeveral(..)
-            | Outcome::GotPart(..)
-            | Outcome::GotNoted(..)
-            | Outcome::NeedsUpgrade
-            | Outcome::CancelNoted
-            | Outcome::JobChanged
-            | Outcome::JobRefused(_)
-            | Outcome::Swapped
-            | Outcome::Seen(_)
-            | Outcome::KeyChanged
-            | Outcome::KeyRefused(_) => return,
+            OutcomeView::Held(held) if is_continued && !held.is_done => return,
+            OutcomeView::Paused(..) if is_continued => return,
+            OutcomeView::Held(_) | OutcomeView::Paused(..) => "held",
+            OutcomeView::Superseded(..) => "superseded",
+            OutcomeView::Cancelled => "cancelled",
+            OutcomeView::LimitExceeded { .. } => "limit_exceeded",
+            OutcomeView::RequestIdReused => "request_id_reused",
+            OutcomeView::NotHolder => "not_holder",
+            OutcomeView::Denied { why: Denied::UnknownKey, .. } => "unauthenticated",
+            OutcomeView::Denied { why: Denied::Lacks(_), .. }
+            | OutcomeView::DeniedUnnamed(_)
+            | OutcomeView::OtherKey => "forbidden",
+            OutcomeView::Released
+            | OutcomeView::Renewed(_)
+            | OutcomeView::Got { .. }
+            | OutcomeView::NotHeld
+            | OutcomeView::Broken { .. }
+            | OutcomeView::NeedsUpgrade
+            | OutcomeView::CancelNoted
+            | OutcomeView::JobChanged
+            | OutcomeView::JobRefused(_)
+            | OutcomeView::Swapped
+            | OutcomeView::Seen(_)
+            | OutcomeView::KeyChanged
+            | OutcomeView::KeyRefused(_) => return,
         };
         debug_assert!(REFUSAL_CODES.contains(&code));
         self.refusals.get_or_create(&[("code", code)]).inc();

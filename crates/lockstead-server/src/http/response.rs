@@ -5,6 +5,7 @@ use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use lockstead_api::Refusal;
+use lockstead_core::OutcomeView;
 use lockstead_raft::Reply;
 use serde::Serialize;
 
@@ -34,8 +35,13 @@ impl IntoResponse for Refused {
 }
 
 /// The response to a request that the leader has decided.
-pub(super) fn decided(echo: RequestEcho, reply: Reply) -> HttpResult {
-    Ok(json_bytes(StatusCode::OK, body_of(echo, reply)?))
+pub(super) fn decided(echo: RequestEcho, Reply { outcome, waited_ms }: Reply) -> HttpResult {
+    Ok(json_bytes(StatusCode::OK, body_of(echo, outcome.view(), waited_ms)?))
+}
+
+/// The usual response to an outcome that a route has no response of its own for.
+pub(super) fn usual(echo: RequestEcho, outcome: OutcomeView<'_>) -> HttpResult {
+    Ok(json_bytes(StatusCode::OK, body_of(echo, outcome, 0)?))
 }
 
 /// A 200 response with a JSON body.

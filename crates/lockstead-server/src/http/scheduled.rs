@@ -10,7 +10,7 @@ use lockstead_core::jobs::{AHEAD_MS_MAX, Due, Job, JobRefusal, JobSetting};
 use lockstead_core::lease_clock::drift_of_wait_ms;
 use lockstead_core::name::ZoneName;
 use lockstead_core::units::in_words;
-use lockstead_core::{Acquire, Caller, LockKey, Op, Outcome, Table, Target, Verb, WallTime};
+use lockstead_core::{Acquire, Caller, LockKey, Op, Outcome, OutcomeView, Table, Target, Verb, WallTime};
 use lockstead_raft::{Reply, Undelivered};
 
 use super::state::Shared;
@@ -128,8 +128,8 @@ async fn submit<'a>(
         let (op, wait_ms) = request(Box::new(run.due.clone()), waited_ms);
         let time_left = Duration::from_millis(wait_ms + REQUEST_GRACE_MS);
         let reply = shared.node.submit_undelivered(by.clone(), op, time_left).await?;
-        let agreed = match &reply.peek().outcome {
-            Outcome::JobRefused(JobRefusal::OtherZone(zone)) if other_zones < OTHER_ZONES_MAX => {
+        let agreed = match reply.peek().outcome.view() {
+            OutcomeView::JobRefused(JobRefusal::OtherZone(zone)) if other_zones < OTHER_ZONES_MAX => {
                 let compare = || agreement(zone, timetable, own_period, run.due.at);
                 Some(zone.clone()).zip(shared.searches.run(by, compare).await?)
             }

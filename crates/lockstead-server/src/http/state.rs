@@ -7,7 +7,7 @@ use std::time::Duration;
 use lockstead_api::{Consistency, ErrorBody, ErrorCode, REQUEST_GRACE_MS};
 use lockstead_core::events::Watched;
 use lockstead_core::jobs::RunResult;
-use lockstead_core::{Caller, Denied, HeldBy, Level, LockKey, Op, Outcome, Readable, Release, Table, Target, Verb};
+use lockstead_core::{Caller, Denied, HeldBy, Level, LockKey, Op, OutcomeView, Readable, Release, Table, Target, Verb};
 use lockstead_raft::Reply;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -109,7 +109,7 @@ impl<N: Locks> Shared<N> {
     pub(super) async fn submit_with(&self, by: Caller, echo: RequestEcho, op: Op) -> HttpResult {
         let claim = Claim::of(&op);
         let reply = self.decide(by.clone(), op).await?;
-        if let Some(claim) = claim.filter(|_| matches!(reply.outcome, Outcome::NotHolder))
+        if let Some(claim) = claim.filter(|_| matches!(reply.outcome.view(), OutcomeView::NotHolder))
             && let Some(refusal) = Box::pin(self.why_not_holder(&by, &claim)).await
         {
             return Err(refusal.into());
@@ -148,8 +148,8 @@ impl<N: Locks> Shared<N> {
         if !matches!(wait, Wait::Allowed { .. }) {
             self.gate.load.note_delay(Duration::from_millis(reply.waited_ms));
         }
-        match (wait, &reply.outcome) {
-            (Wait::Refused(refusal), Outcome::Held(HeldBy { is_done: false, .. }) | Outcome::Paused(..)) => {
+        match (wait, reply.outcome.view()) {
+            (Wait::Refused(refusal), OutcomeView::Held(HeldBy { is_done: false, .. }) | OutcomeView::Paused(..)) => {
                 Err(refusal)
             }
             _ => Ok(()),

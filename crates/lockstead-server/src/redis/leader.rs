@@ -106,7 +106,7 @@ impl<N: Locks> Leader<'_, N> {
             Outcome::OtherKey => Err(Failure::Forbidden("the lock was taken with another key".to_owned())),
             Outcome::LimitExceeded { .. } => Err(Failure::TooManyLocks),
             outcome => {
-                let refused = body_of(RequestEcho::about(""), Reply { outcome, waited_ms: 0 });
+                let refused = body_of(RequestEcho::about(""), outcome.view(), 0);
                 Err(refused.err().map_or(Failure::OutcomeUnknown, Failure::of_api))
             }
         }

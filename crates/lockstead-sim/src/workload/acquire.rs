@@ -63,14 +63,14 @@ impl Client {
                 }
             };
             match join(self.poll(call, poll_ms, wish, first_sent), of_copy).await.0 {
-                Ok(Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _)) => {
+                Ok(outcome) => {
+                    let Some(grant) = outcome.grant() else { break };
                     if !grant.fresh && !is_refused {
                         let is_further = wish.acquire.lock != first_choice;
                         count(if is_further { Rare::RetryFoundPoolGrant } else { Rare::RetryFoundGrant });
                     }
-                    return Some(grant);
+                    return Some(grant.clone());
                 }
-                Ok(_) => break,
                 Err(why) => is_refused &= why == Undecided::NoEffect,
             }
             if !(is_refused || may_repeat) || (leaves && self.dice.percent(70)) || !self.pause(1..=200).await {

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-use lockstead_core::{Acquire, Caller, Get, HolderView, LockKey, Op, Outcome};
+use lockstead_core::{Acquire, Caller, Get, HolderView, LockKey, Op, Outcome, OutcomeView};
 use lockstead_raft::{Reply, SubmitError};
 
 use super::serve::{Sent, Served, serve};
@@ -242,14 +242,14 @@ fn asked(op: &Op) -> String {
 
 fn answered(Reply { outcome, waited_ms }: &Reply) -> String {
     let fences = |holders: &[HolderView]| holders.iter().map(|holder| short(holder.fence)).collect::<Vec<_>>();
-    match outcome {
-        Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _) => {
+    match outcome.view() {
+        OutcomeView::Granted { grant, .. } => {
             format!("granted {}, waited {waited_ms} ms, left {} ms", short(grant.fence), grant.left_ms)
         }
-        Outcome::Renewed(renewal) => format!("renewed {}, left {} ms", short(renewal.fence), renewal.left_ms),
-        Outcome::Held(held) => format!("held by {:?}", fences(&held.holders)),
-        Outcome::Got(view) => format!("held by {:?}, {} wait", fences(&view.holders), view.waiters.len()),
-        other => variant(other),
+        OutcomeView::Renewed(renewal) => format!("renewed {}, left {} ms", short(renewal.fence), renewal.left_ms),
+        OutcomeView::Held(held) => format!("held by {:?}", fences(&held.holders)),
+        OutcomeView::Got { view, .. } => format!("held by {:?}, {} wait", fences(&view.holders), view.waiters.len()),
+        other => variant(&other),
     }
 }
 

@@ -3,8 +3,8 @@
 use futures::future::join;
 use lockstead_core::jobs::RunResult;
 use lockstead_core::{
-    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Op, Outcome, Proof, Release, Renew, Renewal,
-    Share, Ttl,
+    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Op, Outcome, OutcomeView, Proof, Release,
+    Renew, Renewal, Share, Ttl,
 };
 use lockstead_raft::Reply;
 
@@ -149,7 +149,7 @@ impl Client {
     pub(crate) async fn try_acquire(&self, call: Call, wish: &mut Wish, first_sent: u64) -> Result<Outcome, Undecided> {
         let sent = now();
         let Reply { outcome, waited_ms } = self.send_acquire(call, wish, first_sent).await?;
-        if let Outcome::GrantedFromPool(_, lock) = &outcome {
+        if let OutcomeView::Granted { from_pool: Some(lock), .. } = outcome.view() {
             self.world.judge.lock().granted_from_pool(wish.serial, lock);
             wish.acquire.extent = Extent::new(wish.acquire.terms().share, Vec::new());
             wish.acquire.lock = lock.clone();

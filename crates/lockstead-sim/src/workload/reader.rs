@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use lockstead_core::events::{Position, Watched};
-use lockstead_core::{Caller, Get, LockKey, LockView, Op, Outcome, Table};
+use lockstead_core::{Caller, Get, LockKey, LockView, Op, OutcomeView, Table};
 use lockstead_raft::{Cursor, Replica};
 use tokio::time::{Instant, timeout_at};
 
@@ -55,11 +55,7 @@ impl Client {
     async fn get(&self, lock: &LockKey) -> Option<LockView> {
         let reply =
             self.send(self.read_call(), None, &Caller::Trusted, Op::Get(Get { lock: lock.clone() })).await.ok()?;
-        Some(if let Outcome::Got(view) | Outcome::GotNoted(view, ..) = reply.outcome {
-            view
-        } else {
-            LockView::default()
-        })
+        Some(if let OutcomeView::Got { view, .. } = reply.outcome.view() { view.clone() } else { LockView::default() })
     }
 
     /// Sends up to three lists to one node within a round trip, because reads that overlap may share a read point.

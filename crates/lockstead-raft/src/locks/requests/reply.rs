@@ -34,36 +34,10 @@ impl Reply {
     /// Other holds stay as they were at the decision. Only the leader knows how far lease time has advanced since.
     pub(super) fn aged(mut self, age: impl FnOnce(u64) -> u64) -> Result<Self, SubmitError> {
         let left_ms = match &mut self.outcome {
-            Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _) => &mut grant.left_ms,
-            Outcome::Renewed(renewal) => &mut renewal.left_ms,
-            Outcome::Held(_)
-            | Outcome::Got(_)
-            | Outcome::LimitExceeded { .. }
-            | Outcome::RequestIdReused
-            | Outcome::Released
-            | Outcome::NotHolder
-            | Outcome::NotHeld
-            | Outcome::GaveBack
-            | Outcome::Broken(_)
-            | Outcome::Denied(_)
-            | Outcome::NeedsUpgrade
-            | Outcome::DeniedFurther { .. }
-            | Outcome::BrokenSeveral(..)
-            | Outcome::GotPart(..)
-            | Outcome::JobChanged
-            | Outcome::JobRefused(_)
-            | Outcome::Swapped
-            | Outcome::Seen(_)
-            | Outcome::OtherKey
-            | Outcome::Cancelled
-            | Outcome::CancelNoted
-            | Outcome::FailedCheck(_)
-            | Outcome::Paused(..)
-            | Outcome::Superseded(..)
-            | Outcome::GotNoted(..)
-            | Outcome::KeyChanged
-            | Outcome::KeyRefused(_) => return Ok(self),
+            Outcome::Renewed(renewal) => Some(&mut renewal.left_ms),
+            other => other.grant_mut().map(|grant| &mut grant.left_ms),
         };
+        let Some(left_ms) = left_ms else { return Ok(self) };
         *left_ms = age(*left_ms);
         if *left_ms == 0 { Err(SubmitError::OutcomeUnknown) } else { Ok(self) }
     }

@@ -13,7 +13,7 @@ use lockstead_api::{
     ErrorBody, ErrorCode, Operation, RELEASE_PATH, RENEW_PATH, REQUEST_GRACE_MS, Refusal, ReleaseRequest, RenewBody,
     parse,
 };
-use lockstead_core::{Acquire, Caller, LockKey, Op, Outcome};
+use lockstead_core::{Acquire, Caller, LockKey, Op, OutcomeView};
 use lockstead_raft::Undelivered;
 use serde::Deserialize;
 use serde_json::json;
@@ -236,13 +236,14 @@ fn deliver<N: Node>(
     reply: Undelivered<'_>,
     response_bytes: usize,
 ) -> Result<Vec<u8>, Refused> {
-    let is_lost = matches!(reply.peek().outcome, Outcome::NotHolder) && response_bytes < RESPONSE_FULL_BYTES;
+    let is_lost = matches!(reply.peek().outcome.view(), OutcomeView::NotHolder) && response_bytes < RESPONSE_FULL_BYTES;
     if let Some(refusal) = echo.claim.as_ref().filter(|_| is_lost).and_then(|it| shared.why_not_holder_now(by, it)) {
         return Err(refusal.into());
     }
-    if response_bytes >= RESPONSE_FULL_BYTES && matches!(reply.peek().outcome, Outcome::Held(_)) {
+    if response_bytes >= RESPONSE_FULL_BYTES && matches!(reply.peek().outcome.view(), OutcomeView::Held(_)) {
         let message = "the response has no room left for the holders of this lock: send this acquire alone";
         return Err(ErrorBody::new(ErrorCode::TooLarge, message).into());
     }
-    body_of(echo, reply.deliver()?)
+    let reply = reply.deliver()?;
+    body_of(echo, reply.outcome.view(), reply.waited_ms)
 }

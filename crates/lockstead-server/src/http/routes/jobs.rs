@@ -11,7 +11,7 @@ use lockstead_api::{
     NewerCode, PAUSE_JOB_PATH, PauseJobBody, RESET_JOB_PATH, RESUME_JOB_PATH, Refusal, ResumeJobBody, rfc3339,
 };
 use lockstead_core::jobs::{Job, JobAction, JobSetting};
-use lockstead_core::{Caller, LockKey, Op, Outcome, WallTime};
+use lockstead_core::{Caller, LockKey, Op, OutcomeView, WallTime};
 use lockstead_raft::Reply;
 use serde_json::json;
 
@@ -100,7 +100,7 @@ async fn declare<N: Locks>(
 ) -> HttpResult {
     let (lock, body) = read(&shared.config, request, |body: DeclareJobBody| Ok((body.check()?, body))).await?;
     let (reply, run) = Box::pin(Scheduled::declare(&shared, by.0, &lock, body)).await?;
-    if reply.outcome != Outcome::JobChanged {
+    if reply.outcome.view() != OutcomeView::JobChanged {
         return setting_decided(&lock, reply);
     }
     let zone = run.due.schedule.zone.as_str();
@@ -135,7 +135,7 @@ async fn resume<N: Locks>(
     let paused_at = |job: &Job| Some(job.notes.pause.as_ref()?.at.max(job.notes.counts_after.unwrap_or_default()));
     let paused_at = record().await?.and_then(|job| paused_at(&job));
     let reply = shared.node.submit(by.0.clone(), Op::SetJob(lock.clone(), setting), READ_TIME_MAX).await?;
-    if reply.outcome != Outcome::JobChanged {
+    if reply.outcome.view() != OutcomeView::JobChanged {
         return setting_decided(&lock, reply);
     }
     // The job is resumed, so a failure from here on only costs the names of the periods.
@@ -156,7 +156,7 @@ fn excused_periods(job: &Job, paused_at: WallTime) -> Option<(WallTime, WallTime
 
 /// The usual message about the cluster's level names what needs level 2.
 fn setting_decided(lock: &LockKey, reply: Reply) -> HttpResult {
-    if reply.outcome == Outcome::NeedsUpgrade {
+    if reply.outcome.view() == OutcomeView::NeedsUpgrade {
         let message = "declaring and pausing a job need cluster level 3: upgrade all nodes, then run `lockstead upgrade \
                        finish`";
         return Err(Refusal::new(NewerCode::NeedsUpgrade, message).into());

@@ -14,7 +14,7 @@ use lockstead_api::{
 };
 use lockstead_core::insight::CallerHolds;
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Acquire, Caller, Get, LockView, Op, Outcome, Table, Target};
+use lockstead_core::{Acquire, Caller, Get, LockView, Op, OutcomeView, Table, Target};
 use serde_json::{Map, Value, json};
 
 use super::{insight, list};
@@ -215,7 +215,7 @@ async fn get<N: Locks>(State(shared): State<Arc<Shared<N>>>, by: Extension<Calle
     }
     let (lock, mut echo) = (query.lock(), RequestEcho::about(query.name.as_str()));
     let reply = shared.decide(by.0.clone(), Op::Get(Get { lock: lock.clone() })).await?;
-    if let Outcome::Got(view) | Outcome::GotPart(view, _) | Outcome::GotNoted(view, ..) = &reply.outcome {
+    if let OutcomeView::Got { view, .. } = reply.outcome.view() {
         echo.chain = Box::pin(insight::chain_of(&shared, &by, &lock, view)).await;
     }
     response::decided(echo, reply)

@@ -11,7 +11,7 @@ use lockstead_api::{
     ResumeJobBody,
 };
 use lockstead_core::notes::NoteChange;
-use lockstead_core::{Caller, LockKey, Op, Outcome};
+use lockstead_core::{Caller, LockKey, Op, OutcomeView};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -75,8 +75,8 @@ async fn change<N: Locks, B: DeserializeOwned>(
         NoteChange::ResetSequence(fence) => format!("lock {name:?} with fence {}", fence.0),
     });
     let reply = shared.decide(by.0, Op::Note(lock.clone(), change)).await?;
-    match &reply.outcome {
-        Outcome::GotNoted(view, unshown, notes) => Ok(response::ok(&noted_state(name, view, *unshown, Some(notes)))),
-        _ => response::decided(RequestEcho::of_notes(name), reply),
+    match reply.outcome.view() {
+        OutcomeView::Got { view, unshown, notes } => Ok(response::ok(&noted_state(name, view, unshown, notes))),
+        refusal => response::usual(RequestEcho::of_notes(name), refusal),
     }
 }

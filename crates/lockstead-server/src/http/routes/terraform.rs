@@ -17,7 +17,7 @@ use lockstead_core::name::{METADATA_BYTES_MAX, REQUEST_ID_BYTES_MAX};
 use lockstead_core::notes::LockPause;
 use lockstead_core::{
     Acquire, Break, BreakReason, Caller, Denied, Extent, Get, HoldOff, HolderView, LockKey, Metadata, Mode, Op,
-    Outcome, Release, RequestId, Target, Ttl, Verb, Via,
+    Outcome, OutcomeView, Release, RequestId, Target, Ttl, Verb, Via,
 };
 use lockstead_raft::{Reply, SubmitError};
 use serde::Deserialize;
@@ -173,15 +173,15 @@ impl<N: Node> RunRequest<'_, N> {
         let wait = self.shared.begin_wait(self.sender, &self.by, 1, &mut wait_ms);
         let reply = Reply { outcome: self.acquire(run, ttl, wait_ms).await?, waited_ms: 0 };
         self.shared.end_wait(wait, &reply)?;
-        match reply.outcome {
-            Outcome::Granted(grant) => Ok(response::ok(&json!({"fence": grant.fence.0}))),
-            Outcome::Held(held) => Ok(held_by(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
-            Outcome::Paused(_, pause) => Ok(self.paused(StatusCode::LOCKED, &pause)),
+        match reply.outcome.view() {
+            OutcomeView::Granted { grant, .. } => Ok(response::ok(&json!({"fence": grant.fence.0}))),
+            OutcomeView::Held(held) => Ok(held_by(StatusCode::LOCKED, held.holders.first(), held.hold_off_ms)),
+            OutcomeView::Paused(_, pause) => Ok(self.paused(StatusCode::LOCKED, pause)),
             // Terraform takes a 409 for a held lock too, and then prints no reason.
-            Outcome::NeedsUpgrade => {
+            OutcomeView::NeedsUpgrade => {
                 Ok(synthetic_info(StatusCode::LOCKED, None, &Refusal::needs_upgrade().body.error.message))
             }
-            Outcome::RequestIdReused => {
+            OutcomeView::RequestIdReused => {
                 Ok(synthetic_info(StatusCode::LOCKED, None, "another key has the lock with this ID"))
             }
             refusal => self.refuse(refusal),
@@ -191,52 +191,50 @@ impl<N: Node> RunRequest<'_, N> {
     /// Releases the run's lock. Without a run, this is Terraform's `force-unlock`.
     async fn unlock(&self, run: Option<&Run>) -> HttpResult {
         let found = self.submit(Op::Get(Get { lock: self.lock.clone() }), 0).await?;
-        // The repeated unlock of a run that had the lock still succeeds.
-        let is_forced = run.is_none_or(|run| run.id.starts_with(PAUSE_ID));
-        if let Outcome::GotNoted(view, _, notes) = &found
-            && let Some(pause) = notes.pause.as_ref().filter(|_| is_forced && view.holders.is_empty())
-        {
-            return Ok(self.paused(StatusCode::CONFLICT, pause));
-        }
-        let holder = match found {
-            Outcome::Got(view) | Outcome::GotPart(view, _) | Outcome::GotNoted(view, ..) => {
-                view.holders.into_iter().next()
-            }
-            Outcome::NotHeld => None,
+        let (holder, notes) = match found.view() {
+            OutcomeView::Got { view, notes, .. } => (view.holders.first(), notes),
+            OutcomeView::NotHeld => (None, None),
             refusal => return self.refuse(refusal),
         };
-        let Some(holder) = holder else { return Ok(done()) };
-        match (info_of(&holder).and_then(id_in), run) {
-            (Some(id), Some(run)) if id == run.id => self.release(run, &holder).await,
-            (Some(_), None) => match self.force(&holder).await {
-                Ok(Outcome::Broken(_)) => Ok(done()),
+        let Some(holder) = holder else {
+            // The repeated unlock of a run that had the lock still succeeds.
+            let is_forced = run.is_none_or(|run| run.id.starts_with(PAUSE_ID));
+            let pause = notes.and_then(|notes| notes.pause.as_ref()).filter(|_| is_forced);
+            return Ok(pause.map_or_else(done, |pause| self.paused(StatusCode::CONFLICT, pause)));
+        };
+        match (info_of(holder).and_then(id_in), run) {
+            (Some(id), Some(run)) if id == run.id => self.release(run, holder).await,
+            (Some(_), None) => match self.force(holder).await {
                 // Terraform would repeat the request after a 503, and might break the lock of the next run.
-                Ok(Outcome::NotHolder) | Err(SubmitError::OutcomeUnknown) => Ok(self.conflict(&holder)),
-                refusal => self.refuse(refusal?),
+                Err(SubmitError::OutcomeUnknown) => Ok(self.conflict(holder)),
+                decided => match decided?.view() {
+                    OutcomeView::Broken { .. } => Ok(done()),
+                    OutcomeView::NotHolder => Ok(self.conflict(holder)),
+                    refusal => self.refuse(refusal),
+                },
             },
-            _ => Ok(self.conflict(&holder)),
+            _ => Ok(self.conflict(holder)),
         }
     }
 
     async fn release(&self, run: &Run, holder: &HolderView) -> HttpResult {
         let ttl = Ttl::from_request(Some(FETCH_TTL_MS), u64::MAX).unwrap_or(Ttl::DEFAULT);
-        let outcome = match self.acquire(run, ttl, 0).await? {
-            Outcome::Granted(grant) => {
-                let release = Release { lock: self.lock.clone(), token: Some(grant.token), result: None };
-                self.submit(Op::Release(release), 0).await?
-            }
+        let mut outcome = self.acquire(run, ttl, 0).await?;
+        if let Some(grant) = outcome.grant() {
+            let release = Release { lock: self.lock.clone(), token: Some(grant.token), result: None };
+            outcome = self.submit(Op::Release(release), 0).await?;
+        } else if outcome.view() == OutcomeView::RequestIdReused {
             // The lock was taken with another key, so this is OpenTofu's `force-unlock`.
-            Outcome::RequestIdReused => self.force(holder).await?,
-            other => other,
-        };
-        match outcome {
+            outcome = self.force(holder).await?;
+        }
+        match outcome.view() {
             // The last four outcomes mean that the hold has just ended in another way.
-            Outcome::Released
-            | Outcome::Broken(_)
-            | Outcome::NotHolder
-            | Outcome::Held(_)
-            | Outcome::Paused(..)
-            | Outcome::LimitExceeded { .. } => Ok(done()),
+            OutcomeView::Released
+            | OutcomeView::Broken { .. }
+            | OutcomeView::NotHolder
+            | OutcomeView::Held(_)
+            | OutcomeView::Paused(..)
+            | OutcomeView::LimitExceeded { .. } => Ok(done()),
             refusal => self.refuse(refusal),
         }
     }
@@ -254,9 +252,9 @@ impl<N: Node> RunRequest<'_, N> {
         let breaking = Break { lock: self.lock.clone(), fence: holder.fence, reason, holder_is_dead: true };
         let outcome = self.submit(Op::Break(breaking), 0).await?;
         if let Some(line) = &mut line {
-            line.status = Some(match outcome {
-                Outcome::Broken(_) => 200,
-                Outcome::Denied(_) => 403,
+            line.status = Some(match outcome.view() {
+                OutcomeView::Broken { .. } => 200,
+                OutcomeView::Denied { .. } => 403,
                 _ => 409,
             });
         }
@@ -307,7 +305,7 @@ impl<N: Node> RunRequest<'_, N> {
         held_by(StatusCode::CONFLICT, Some(holder), 0)
     }
 
-    fn refuse(&self, outcome: Outcome) -> HttpResult {
-        response::decided(RequestEcho::about(self.lock.name()), Reply { outcome, waited_ms: 0 })
+    fn refuse(&self, refusal: OutcomeView<'_>) -> HttpResult {
+        response::usual(RequestEcho::about(self.lock.name()), refusal)
     }
 }
