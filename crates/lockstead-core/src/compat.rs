@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::arbiter::Round;
-use crate::name::LockKey;
-use crate::record::Hold;
-use crate::request::Op;
+use crate::base::name::LockKey;
+use crate::requests::request::Op;
+use crate::state::record::Hold;
 use crate::table::Table;
 
 /// The id of a session. No hold has one.

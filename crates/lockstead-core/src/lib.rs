@@ -10,55 +10,44 @@
 //! variants.
 
 pub mod arbiter;
+mod base;
 mod compat;
-pub mod encoding;
-pub mod events;
-mod fence_lift;
 mod formats;
 pub mod history;
-pub mod identity;
-mod ids;
 pub mod insight;
-pub mod jobs;
-pub mod keys;
-pub mod lease_clock;
-pub mod level;
-pub mod name;
-pub mod notes;
-pub mod record;
-pub mod redisson;
-pub mod request;
-pub mod residue;
-pub mod saved_text;
-pub mod shown;
-pub mod swap;
+mod requests;
+mod state;
 pub mod table;
-pub mod terms;
-pub mod units;
-pub mod v0;
-pub mod v1;
 
+// The public paths of these modules leave out their folders.
+pub use base::{encoding, identity, lease_clock, level, name, saved_text, units};
+pub use formats::{v0, v1};
+pub use requests::{request, shown, swap};
+pub use state::{events, jobs, keys, notes, record, redisson, residue, terms};
+
+pub use arbiter::fence_lift::LIFT_MAX;
 pub use arbiter::{Arbiter, Decided, Limits, Now, Restating, Round, WaitedFor, Waits};
+pub use base::identity::{ClusterId, Incarnation, NodeId};
+pub use base::lease_clock::{ClockReading, LeaseClock};
+pub use base::level::Level;
+pub use base::name::{
+    BreakReason, KeyName, LockKey, LockName, Metadata, NameError, NamespaceName, OwnerName, RequestId,
+};
+pub use base::units::{Fence, LeaseTime, LocalTime, Token, Ttl, TtlError, WallTime};
 #[doc(hidden)]
 pub use compat::Drain;
 pub use compat::SessionId;
-pub use fence_lift::LIFT_MAX;
 pub use formats::outcomes::OutcomeView;
-pub use identity::{ClusterId, Incarnation, NodeId};
-pub use jobs::Jobs;
-pub use keys::{
-    Caller, Denied, Key, KeyAction, KeyChange, KeyHash, KeyRefusal, KeySecret, Keys, Readable, Scope, Target, Verb,
-};
-pub use lease_clock::{ClockReading, LeaseClock};
-pub use level::Level;
-pub use name::{BreakReason, KeyName, LockKey, LockName, Metadata, NameError, NamespaceName, OwnerName, RequestId};
-pub use record::{Batch, BatchEncoder, Cooldown, DropReason, Hold, Live, Mode, Record};
-pub use request::{
+pub use requests::request::{
     Acquire, Answer, Break, Broken, Cancel, Get, GiveBack, Grant, HeldBy, HolderView, Limited, LockView, Op, Outcome,
     Proof, Release, Renew, Renewal, Request, RequestNumber, WaiterView,
 };
-pub use residue::{FencesUsedUp, HoldOff, Residue};
-pub use shown::{MayRead, TermsView, Unshown};
+pub use requests::shown::{MayRead, TermsView, Unshown};
+pub use state::jobs::Jobs;
+pub use state::keys::{
+    Caller, Denied, Key, KeyAction, KeyChange, KeyHash, KeyRefusal, KeySecret, Keys, Readable, Scope, Target, Verb,
+};
+pub use state::record::{Batch, BatchEncoder, Cooldown, DropReason, Hold, Live, Mode, Record};
+pub use state::residue::{FencesUsedUp, HoldOff, Residue};
+pub use state::terms::{Extent, Share, Terms, Via};
 pub use table::{Applied, Holders, Table};
-pub use terms::{Extent, Share, Terms, Via};
-pub use units::{Fence, LeaseTime, LocalTime, Token, Ttl, TtlError, WallTime};

@@ -14,12 +14,12 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::Waiter;
-use crate::name::{KeyName, LockKey, RequestId};
-use crate::record::{DropReason, Hold};
-use crate::request::{Acquire, Cancel, Outcome, Request};
+use crate::base::name::{KeyName, LockKey, RequestId};
+use crate::base::units::LocalTime;
+use crate::requests::request::{Acquire, Cancel, Outcome, Request};
+use crate::state::record::{DropReason, Hold};
+use crate::state::terms::Via;
 use crate::table::Lookup;
-use crate::terms::Via;
-use crate::units::LocalTime;
 
 /// How long a cancelled id is refused.
 const REMEMBERED_MS: u64 = 120_000;
@@ -115,7 +115,7 @@ impl RoundBuilder<'_> {
     /// The locks on which a cancel would make room.
     pub(super) fn freed_by<'s>(&'s self, cancel: &'s Cancel) -> impl Iterator<Item = &'s LockKey> {
         let of_waiters = self.waiters_to_cancel(cancel).map(|waiter| waiter.acquire.terms());
-        self.holds_to_cancel(cancel).map(Hold::terms).chain(of_waiters).flat_map(crate::terms::Terms::locks)
+        self.holds_to_cancel(cancel).map(Hold::terms).chain(of_waiters).flat_map(crate::state::terms::Terms::locks)
     }
 
     /// The holds that a cancel ends. One of several locks comes once for each. A cooldown has no request id.

@@ -4,7 +4,7 @@
 
 use hashbrown::HashMap;
 
-use crate::units::Fence;
+use crate::base::units::Fence;
 
 /// A bit for each claimed fence, in groups of 64. No group is empty.
 #[derive(Debug, Default)]

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::Undo;
 use super::decide::RoundBuilder;
 use crate::insight::{Counted, Figures, is_standby};
-use crate::record::Hold;
-use crate::request::{Acquire, Outcome};
+use crate::requests::request::{Acquire, Outcome};
+use crate::state::record::Hold;
 
 /// A client says itself how long it has waited before. More than this is not believed.
 const WAITED_MS_MAX: u64 = 86_400_000;

@@ -13,11 +13,11 @@ use std::collections::VecDeque;
 
 use hashbrown::HashMap;
 
-use crate::name::LockKey;
-use crate::record::Hold;
-use crate::request::Outcome;
+use crate::base::name::LockKey;
+use crate::base::units::{Fence, LeaseTime};
+use crate::requests::request::Outcome;
+use crate::state::record::Hold;
 use crate::table::Table;
-use crate::units::{Fence, LeaseTime};
 
 /// The books of the entries in flight, each with its log index, and those of the last round.
 #[derive(Debug, Default)]

@@ -25,6 +25,7 @@
 //! | `reserve.rs` | the room for other API keys, once one has filled a limit |
 //! | `crosscheck.rs` | a second, independent check of each grant and renewal |
 //! | `claims.rs` | the claimed fences |
+//! | `fence_lift.rs` | the jump of the fencing counter at the first grant of a term |
 //! | `count.rs` | the figures for the metrics and for `top` |
 //! | `pending.rs`, `ends.rs` | the pending requests and their order, in which none passes the end of its hold |
 //! | `queue.rs` | the waiters and their indexes |
@@ -56,6 +57,7 @@ mod count;
 mod crosscheck;
 mod decide;
 mod ends;
+pub(crate) mod fence_lift;
 mod jobs;
 mod notes;
 mod overlay;
@@ -72,22 +74,22 @@ mod view;
 
 use std::collections::BTreeMap;
 
-use crate::fence_lift::has_lead;
-use crate::identity::ClusterId;
+use crate::base::identity::ClusterId;
+use crate::base::name::LockKey;
+use crate::base::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 use crate::insight::{Chains, Counted, QueuesAsk, Survey, Wait, is_standby};
-use crate::jobs::JOBS_MAX_DEFAULT;
-use crate::keys::{Target, Verb};
-use crate::name::LockKey;
-use crate::record::{BATCH_BYTES_MAX, BatchEncoder, REQUEST_BYTES_MAX};
-use crate::request::{Answer, Request, RequestNumber};
+use crate::requests::request::{Answer, Request, RequestNumber};
+use crate::state::jobs::JOBS_MAX_DEFAULT;
+use crate::state::keys::{Target, Verb};
+use crate::state::record::{BATCH_BYTES_MAX, BatchEncoder, REQUEST_BYTES_MAX};
+use crate::state::terms::Load;
 use crate::table::Table;
-use crate::terms::Load;
-use crate::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
 
 use cancel::CancelledIds;
 use claims::Claims;
 use crosscheck::Crosscheck;
 use decide::RoundBuilder;
+use fence_lift::has_lead;
 use overlay::{InFlight, Overlay};
 use pass::{Pass, Passes};
 use pending::{Pending, Rank};

@@ -13,14 +13,14 @@ use std::collections::BTreeSet;
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 
-use crate::jobs::Job;
-use crate::keys::Keys;
-use crate::name::{KeyName, LockKey};
-use crate::notes::{Account, LockNotes};
-use crate::record::Hold;
-use crate::shown::Unshown;
+use crate::base::name::{KeyName, LockKey};
+use crate::base::units::Fence;
+use crate::requests::shown::Unshown;
+use crate::state::jobs::Job;
+use crate::state::keys::Keys;
+use crate::state::notes::{Account, LockNotes};
+use crate::state::record::Hold;
 use crate::table::{Holders, Table};
-use crate::units::Fence;
 
 /// The changes of one round, or of several in a row. What they have not changed is absent.
 #[derive(Debug, Default)]

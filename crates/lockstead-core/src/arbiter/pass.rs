@@ -13,9 +13,9 @@ use std::collections::{BTreeSet, HashMap};
 use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter};
-use crate::name::LockKey;
-use crate::terms::Terms;
-use crate::units::LocalTime;
+use crate::base::name::LockKey;
+use crate::base::units::LocalTime;
+use crate::state::terms::Terms;
 
 /// How long a lock must be without a holder before its waiters may pass.
 const IDLE_MS: u64 = 60_000;

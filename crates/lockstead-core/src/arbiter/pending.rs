@@ -23,9 +23,9 @@ use super::decide::RoundBuilder;
 use super::ends::PendingEnds;
 use super::queue::QueuePosition;
 use super::view::is_expired;
-use crate::name::{LockKey, PROBE_NAME};
-use crate::request::{Op, Request, RequestNumber};
-use crate::swap::Change;
+use crate::base::name::{LockKey, PROBE_NAME};
+use crate::requests::request::{Op, Request, RequestNumber};
+use crate::requests::swap::Change;
 
 /// The turns go round in cycles of this length.
 const TURNS: u32 = 1_024;

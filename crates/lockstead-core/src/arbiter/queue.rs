@@ -18,12 +18,12 @@ use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
+use crate::base::name::{LockKey, OwnerName, RequestId};
+use crate::base::units::LocalTime;
 use crate::insight::is_standby;
-use crate::keys::Caller;
-use crate::name::{LockKey, OwnerName, RequestId};
-use crate::request::{Acquire, Op, Request, RequestNumber};
-use crate::terms::{Load, Share};
-use crate::units::LocalTime;
+use crate::requests::request::{Acquire, Op, Request, RequestNumber};
+use crate::state::keys::Caller;
+use crate::state::terms::{Load, Share};
 
 /// Clients that don't say `continued` split a long wait into requests of 50 s. So a request that asks to wait at least
 /// this long is probably followed by another.

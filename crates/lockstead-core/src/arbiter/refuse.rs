@@ -3,15 +3,17 @@
 use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter};
-use crate::jobs;
-use crate::keys::Caller;
-use crate::name::{KeyName, LockKey};
-use crate::notes::{SEQUENCE_BYTES_MAX, SEQUENCE_NAMES_MAX};
-use crate::record::{BATCH_BYTES_MAX, Hold, REQUEST_BYTES_MAX, Record};
-use crate::request::{Acquire, Limited, Outcome, RequestNumber};
-use crate::shown::{HeldBy, HolderView, LockView, SHOWN_BYTES_MAX, SHOWN_MAX, TermsView, Unshown, WaiterView};
+use crate::base::name::{KeyName, LockKey};
+use crate::base::units::FENCE_MAX;
+use crate::requests::request::{Acquire, Limited, Outcome, RequestNumber};
+use crate::requests::shown::{
+    HeldBy, HolderView, LockView, SHOWN_BYTES_MAX, SHOWN_MAX, TermsView, Unshown, WaiterView,
+};
+use crate::state::jobs;
+use crate::state::keys::Caller;
+use crate::state::notes::{SEQUENCE_BYTES_MAX, SEQUENCE_NAMES_MAX};
+use crate::state::record::{BATCH_BYTES_MAX, Hold, REQUEST_BYTES_MAX, Record};
 use crate::table::Lookup;
-use crate::units::FENCE_MAX;
 
 /// Once the refusals of a round list this many bytes of holders, further refusals list only the oldest holder. Building
 /// thousands of long lists would delay the leader's heartbeats.

@@ -9,7 +9,7 @@
 
 use super::Limits;
 use super::decide::RoundBuilder;
-use crate::request::{Limited, Outcome};
+use crate::requests::request::{Limited, Outcome};
 
 /// A request for room under a limit. All numbers are in the limit's unit.
 pub(super) struct Demand {

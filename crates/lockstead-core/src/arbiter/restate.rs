@@ -4,7 +4,7 @@
 use super::Restating;
 use super::decide::RoundBuilder;
 use super::view::is_expired;
-use crate::record::{BATCH_HEADER_BYTES, Hold, Live, Record};
+use crate::state::record::{BATCH_HEADER_BYTES, Hold, Live, Record};
 
 impl RoundBuilder<'_> {
     /// Restates old records at the start of the entry. If a request of this round changes one of them, its record comes

@@ -46,11 +46,11 @@ use super::Undo;
 use super::acquire::Turn;
 use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter};
-use crate::name::{KeyName, LockKey, OwnerName};
-use crate::record::Hold;
-use crate::request::{Acquire, Outcome};
+use crate::base::name::{KeyName, LockKey, OwnerName};
+use crate::requests::request::{Acquire, Outcome};
+use crate::state::record::Hold;
+use crate::state::terms::{Load, Terms};
 use crate::table::Lookup;
-use crate::terms::{Load, Terms};
 
 impl RoundBuilder<'_> {
     /// Whether the queue rule keeps a request at `position` from this one of its locks.

@@ -1,14 +1,14 @@
 //! The decision on a swap, which is an atomic compare-and-swap on the locks of a Redis client.
 
 use super::decide::RoundBuilder;
-use crate::keys::{Caller, Denied, Target, Verb};
-use crate::name::{KeyName, LockKey, Metadata};
-use crate::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
-use crate::redisson::locks_of_latch;
-use crate::request::{Limited, Outcome, Request};
-use crate::swap::{Change, Found, Standing, Step, Swap};
-use crate::terms::{Extent, Via};
-use crate::units::{FENCE_MAX, Token, Ttl};
+use crate::base::name::{KeyName, LockKey, Metadata};
+use crate::base::units::{FENCE_MAX, Token, Ttl};
+use crate::requests::request::{Limited, Outcome, Request};
+use crate::requests::swap::{Change, Found, Standing, Step, Swap};
+use crate::state::keys::{Caller, Denied, Target, Verb};
+use crate::state::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
+use crate::state::redisson::locks_of_latch;
+use crate::state::terms::{Extent, Via};
 
 /// Up to this many latches, that of a nested unlock needs no room. It frees none either, so a bound is needed.
 const LATCHES_BEYOND_LIMITS_MAX: u64 = 10_000;

@@ -9,3 +9,5 @@
 
 pub(crate) mod outcomes;
 pub(crate) mod records;
+pub mod v0;
+pub mod v1;

@@ -1,14 +1,14 @@
 //! The twins among the outcomes, and the level that each outcome needs.
 
-use crate::jobs::JobRefusal;
-use crate::keys::{Denied, KeyRefusal, Verb};
-use crate::level::Level;
-use crate::name::LockKey;
-use crate::notes::{LockNotes, LockPause, Sequenced};
-use crate::request::{Broken, GiveBack, Grant, Limited, Outcome, Renewal};
-use crate::shown::{HeldBy, HolderView, LockView, TermsView, Unshown};
-use crate::swap::Found;
-use crate::terms::Terms;
+use crate::base::level::Level;
+use crate::base::name::LockKey;
+use crate::requests::request::{Broken, GiveBack, Grant, Limited, Outcome, Renewal};
+use crate::requests::shown::{HeldBy, HolderView, LockView, TermsView, Unshown};
+use crate::requests::swap::Found;
+use crate::state::jobs::JobRefusal;
+use crate::state::keys::{Denied, KeyRefusal, Verb};
+use crate::state::notes::{LockNotes, LockPause, Sequenced};
+use crate::state::terms::Terms;
 
 /// A borrowed [`Outcome`] without twins. A variant without a comment is the outcome of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,12 +1,12 @@
 //! The twins among the records, and the level that each record needs.
 
-use crate::jobs::{Job, JobNotes, RunResult};
-use crate::keys::Key;
-use crate::level::Level;
-use crate::name::{KeyName, LockKey, RequestId};
-use crate::notes::LockNotes;
-use crate::record::{DropExtra, DropReason, Hold, Live, Record};
-use crate::units::{Fence, LeaseTime, Ttl, WallTime};
+use crate::base::level::Level;
+use crate::base::name::{KeyName, LockKey, RequestId};
+use crate::base::units::{Fence, LeaseTime, Ttl, WallTime};
+use crate::state::jobs::{Job, JobNotes, RunResult};
+use crate::state::keys::Key;
+use crate::state::notes::LockNotes;
+use crate::state::record::{DropExtra, DropReason, Hold, Live, Record};
 
 /// A [`Record`] without twins, as the table applies it. Each variant means the same as the record of that name.
 pub(crate) enum Fact {

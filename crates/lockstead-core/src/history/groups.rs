@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 
 use hashbrown::HashMap;
 
-use crate::ids::{is_separator, words};
+use crate::base::ids::{is_separator, words};
 
 /// The tree has a level for each of this many words, and one for the rest of a name.
 const WORDS_MAX: usize = 5;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use super::groups::ShapeKey;
 use super::{History, PastHold, Shape, hash_of};
-use crate::events::{Position, Watched};
-use crate::name::LockKey;
-use crate::units::WallTime;
+use crate::base::name::LockKey;
+use crate::base::units::WallTime;
+use crate::state::events::{Position, Watched};
 
 /// A past hold under one of its locks, with the position of that lock.
 pub type PastLock<'a> = (Position, &'a LockKey, &'a PastHold);

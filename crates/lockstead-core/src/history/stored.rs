@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::groups::ShapeKey;
 use super::{History, PastHold};
-use crate::encoding;
-use crate::name::LockKey;
-use crate::units::WallTime;
+use crate::base::encoding;
+use crate::base::name::LockKey;
+use crate::base::units::WallTime;
 
 /// What a history knows about the holds that it lacks.
 #[derive(Serialize, Deserialize)]

@@ -14,9 +14,9 @@ use hashbrown::{HashMap, HashSet};
 
 use super::party::{Party, Proof, is_open_to_guesses};
 use super::survey::{Queue, Survey, Tie};
-use crate::shown::SHOWN_MAX;
-use crate::terms::Load;
-use crate::units::Fence;
+use crate::base::units::Fence;
+use crate::requests::shown::SHOWN_MAX;
+use crate::state::terms::Load;
 
 /// How long a wait has to last before it can be stuck.
 const LASTING_MS: u64 = 5_000;

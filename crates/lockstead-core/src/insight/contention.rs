@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use super::survey::Survey;
 use super::tally::{Figures, Tally};
-use crate::ids::id_starts;
-use crate::keys::{Readable, Target};
-use crate::name::LockKey;
-use crate::record::{Hold, Mode};
-use crate::request::Acquire;
+use crate::base::ids::id_starts;
+use crate::base::name::LockKey;
+use crate::base::units::{LocalTime, WallTime};
+use crate::requests::request::Acquire;
+use crate::state::keys::{Readable, Target};
+use crate::state::record::{Hold, Mode};
+use crate::state::terms::Extent;
 use crate::table::Table;
-use crate::terms::Extent;
-use crate::units::{LocalTime, WallTime};
 
 /// The longest time that a leader looks back, in milliseconds.
 pub const WINDOW_MS_MAX: u64 = 60 * MINUTE_MS;

@@ -5,9 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::{KeyName, Metadata, OwnerName};
-use crate::request::Acquire;
-use crate::units::Fence;
+use crate::base::name::{KeyName, Metadata, OwnerName};
+use crate::base::units::Fence;
+use crate::requests::request::Acquire;
 
 /// The most enclosing `exec`s of a waiter that count.
 const ENCLOSING_MAX: usize = 16;

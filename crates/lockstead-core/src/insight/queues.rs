@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::chains::{Blocker, Chains, Step};
 use super::survey::Queue;
 use crate::arbiter::{WaitedFor, Waits};
-use crate::keys::{Readable, Target};
-use crate::name::{LockKey, Metadata, OwnerName};
-use crate::record::{Cooldown, Hold};
-use crate::units::Fence;
+use crate::base::name::{LockKey, Metadata, OwnerName};
+use crate::base::units::Fence;
+use crate::state::keys::{Readable, Target};
+use crate::state::record::{Cooldown, Hold};
 
 /// The most links of one chain.
 const LINKS_MAX: usize = 32;

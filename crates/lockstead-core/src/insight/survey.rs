@@ -3,14 +3,14 @@
 use hashbrown::HashMap;
 
 use super::party::{Party, Proof, named_holds};
-use crate::keys::{Caller, Target, Verb};
-use crate::name::{KeyName, LockKey};
-use crate::record::Hold;
-use crate::request::Acquire;
-use crate::shown::SHOWN_MAX;
+use crate::base::name::{KeyName, LockKey};
+use crate::base::units::{Fence, WallTime};
+use crate::requests::request::Acquire;
+use crate::requests::shown::SHOWN_MAX;
+use crate::state::keys::{Caller, Target, Verb};
+use crate::state::record::Hold;
+use crate::state::terms::Load;
 use crate::table::{Holders, Table};
-use crate::terms::Load;
-use crate::units::{Fence, WallTime};
 
 /// Once a survey has this many holds, it copies only the oldest of each further lock.
 const HOLDS_MAX: usize = 10_000;

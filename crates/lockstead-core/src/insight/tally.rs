@@ -11,7 +11,7 @@ use std::ops::AddAssign;
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
 
-use crate::name::LockKey;
+use crate::base::name::LockKey;
 
 /// What an entry takes beside its name.
 const ENTRY_BYTES: usize = 128;

@@ -8,11 +8,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::name::{OwnerName, RequestId};
-use crate::record::Hold;
-use crate::shown::{HolderView, MayRead, Unshown, show_holds};
-use crate::terms::Load;
-use crate::units::{Fence, LeaseTime, Ttl};
+use crate::base::name::{OwnerName, RequestId};
+use crate::base::units::{Fence, LeaseTime, Ttl};
+use crate::requests::shown::{HolderView, MayRead, Unshown, show_holds};
+use crate::state::record::Hold;
+use crate::state::terms::Load;
 
 /// The live holds of one lock: at least one.
 #[derive(Clone, Debug)]

@@ -18,7 +18,7 @@ use hashbrown::HashTable;
 
 use super::Holders;
 use super::slots::{Slot, Slots, shrunk};
-use crate::name::LockKey;
+use crate::base::name::LockKey;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Names {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
-use crate::units::{Fence, LeaseTime};
+use crate::base::units::{Fence, LeaseTime};
 
 /// What orders a hold: its fence, its deadline, and the log index of its newest statement.
 pub(super) type Keys = (Fence, LeaseTime, u64);

@@ -9,8 +9,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::Holders;
-use crate::record::Hold;
-use crate::units::Fence;
+use crate::base::units::Fence;
+use crate::state::record::Hold;
 
 /// Capacity that is never given back, in elements.
 const CAPACITY_KEPT: usize = 1_024;
@@ -104,9 +104,9 @@ pub(super) fn shrunk(len: usize, capacity: usize) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::name::{LockKey, LockName, Metadata};
-    use crate::record::Mode;
-    use crate::units::{LeaseTime, Token, Ttl, WallTime};
+    use crate::base::name::{LockKey, LockName, Metadata};
+    use crate::base::units::{LeaseTime, Token, Ttl, WallTime};
+    use crate::state::record::Mode;
 
     fn hold(fence: u64) -> Hold {
         Hold {

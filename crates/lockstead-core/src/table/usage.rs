@@ -2,10 +2,10 @@
 
 use super::Table;
 use crate::arbiter::Limits;
-use crate::jobs::JOBS_BYTES_MAX;
-use crate::keys::KEYS_MAX;
-use crate::name::KeyName;
-use crate::notes::{Account, PAUSES_MAX, SEQUENCES_MAX};
+use crate::base::name::KeyName;
+use crate::state::jobs::JOBS_BYTES_MAX;
+use crate::state::keys::KEYS_MAX;
+use crate::state::notes::{Account, PAUSES_MAX, SEQUENCES_MAX};
 
 impl Table {
     /// The name, the use and the bound of each limit of the whole cluster.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 
 use super::{Job, JobExtra, JobNotes};
-use crate::encoding;
-use crate::level::Level;
-use crate::name::{KeyName, LockKey, listed};
+use crate::base::encoding;
+use crate::base::level::Level;
+use crate::base::name::{KeyName, LockKey, listed};
 
 /// The bytes that a record reserves for the name of its API key.
 pub(crate) fn key_bytes(key: &KeyName) -> u64 {

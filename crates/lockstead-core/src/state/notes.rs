@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::Pause;
-use crate::name::{BreakReason, KeyName, LockKey, Metadata, listed};
-use crate::record::Hold;
-use crate::units::{Fence, WallTime};
+use super::jobs::Pause;
+use super::record::Hold;
+use crate::base::name::{BreakReason, KeyName, LockKey, Metadata, listed};
+use crate::base::units::{Fence, WallTime};
 
 /// The most locks that are paused at one time, without the [reserve](crate::Limits::reserve).
 pub const PAUSES_MAX: u64 = 1_000;

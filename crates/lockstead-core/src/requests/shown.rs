@@ -2,10 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::{KeyName, LockKey, Metadata, OwnerName};
-use crate::record::{Cooldown, Hold, Mode, Record};
-use crate::terms::{Share, Terms, Via};
-use crate::units::{Fence, LeaseTime, WallTime};
+use crate::base::name::{KeyName, LockKey, Metadata, OwnerName};
+use crate::base::units::{Fence, LeaseTime, WallTime};
+use crate::state::record::{Cooldown, Hold, Mode, Record};
+use crate::state::terms::{Share, Terms, Via};
 
 /// The most holders of one lock that are shown, and the most waiters.
 pub const SHOWN_MAX: usize = 100;

@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 pub use self::records::Jobs;
 pub(crate) use self::records::key_bytes;
 pub use self::spans::Span;
-use crate::name::{BreakReason, CronExpression, HOST_BYTES_MAX, HostLabel, KeyName, LockKey, ZoneName};
-use crate::record::Hold;
-use crate::units::{Fence, WallTime};
+use crate::base::name::{BreakReason, CronExpression, HOST_BYTES_MAX, HostLabel, KeyName, LockKey, ZoneName};
+use crate::base::units::{Fence, WallTime};
+use crate::state::record::Hold;
 
 /// The most job records of a cluster, unless it is configured otherwise.
 pub const JOBS_MAX_DEFAULT: u64 = 10_000;
@@ -338,7 +338,7 @@ impl Job {
         let Schedule { expression, zone } = &self.schedule;
         let lock: &str = self.lock.borrow();
         let JobNotes { pause, overdue_after_ms, counts_after, failure: _, earlier: _ } = &self.notes;
-        let pause = pause.as_ref().map_or(0, crate::encoding::encoded_bytes);
+        let pause = pause.as_ref().map_or(0, crate::base::encoding::encoded_bytes);
         let numbers = usize::from(overdue_after_ms.is_some()) + usize::from(counts_after.is_some());
         let notes = pause + numbers * NUMBER_BYTES_MAX + self.span_bytes();
         (lock.len() + expression.as_str().len() + zone.as_str().len() + notes + RECORD_BYTES_FIXED) as u64

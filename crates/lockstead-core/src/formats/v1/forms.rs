@@ -8,11 +8,12 @@ use std::borrow::Cow;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::name::{KeyName, LockKey, Metadata, OwnerName, RequestId};
-use crate::record::{Cooldown, Mode};
-use crate::shown::{TermsView, Unshown};
-use crate::terms::Extent;
-use crate::units::{Fence, Token, Ttl, WallTime};
+use crate::base::name::{KeyName, LockKey, Metadata, OwnerName, RequestId};
+use crate::base::units::{Fence, Token, Ttl, WallTime};
+use crate::requests::request;
+use crate::requests::shown::{TermsView, Unshown};
+use crate::state::record::{Cooldown, Mode};
+use crate::state::terms::Extent;
 
 /// One of today's structs that has a form of level 1.
 pub(super) trait HasForm: Sized + 'static {
@@ -36,11 +37,16 @@ pub(super) mod converted {
 
     use super::HasForm;
 
-    pub(in crate::v1) fn serialize<T: HasForm, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(in crate::formats::v1) fn serialize<T: HasForm, S: Serializer>(
+        value: &T,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         T::Form::try_from(value).map_err(S::Error::custom)?.serialize(serializer)
     }
 
-    pub(in crate::v1) fn deserialize<'de, T: HasForm, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
+    pub(in crate::formats::v1) fn deserialize<'de, T: HasForm, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<T, D::Error> {
         T::Form::deserialize(deserializer).map(Into::into)
     }
 }
@@ -82,15 +88,15 @@ pub(super) struct Acquire<'a> {
     unless_done: bool,
 }
 
-impl HasForm for crate::Acquire {
+impl HasForm for request::Acquire {
     type Form<'a> = Acquire<'a>;
 }
 
-impl<'a> TryFrom<&'a crate::Acquire> for Acquire<'a> {
+impl<'a> TryFrom<&'a request::Acquire> for Acquire<'a> {
     type Error = TooNew;
 
-    fn try_from(value: &'a crate::Acquire) -> Result<Self, TooNew> {
-        let crate::Acquire {
+    fn try_from(value: &'a request::Acquire) -> Result<Self, TooNew> {
+        let request::Acquire {
             lock,
             ttl,
             wait_ms,
@@ -126,7 +132,7 @@ impl<'a> TryFrom<&'a crate::Acquire> for Acquire<'a> {
     }
 }
 
-impl From<Acquire<'_>> for crate::Acquire {
+impl From<Acquire<'_>> for request::Acquire {
     fn from(form: Acquire<'_>) -> Self {
         Self {
             lock: form.lock.into_owned(),
@@ -154,21 +160,21 @@ pub(super) struct Release<'a> {
     token: Option<Token>,
 }
 
-impl HasForm for crate::Release {
+impl HasForm for request::Release {
     type Form<'a> = Release<'a>;
 }
 
-impl<'a> TryFrom<&'a crate::Release> for Release<'a> {
+impl<'a> TryFrom<&'a request::Release> for Release<'a> {
     type Error = TooNew;
 
-    fn try_from(value: &'a crate::Release) -> Result<Self, TooNew> {
-        let crate::Release { lock, token, result } = value;
+    fn try_from(value: &'a request::Release) -> Result<Self, TooNew> {
+        let request::Release { lock, token, result } = value;
         require_default("result", result)?;
         Ok(Self { lock: Cow::Borrowed(lock), token: *token })
     }
 }
 
-impl From<Release<'_>> for crate::Release {
+impl From<Release<'_>> for request::Release {
     fn from(form: Release<'_>) -> Self {
         Self { lock: form.lock.into_owned(), token: form.token, result: None }
     }
@@ -177,21 +183,21 @@ impl From<Release<'_>> for crate::Release {
 #[derive(Serialize, Deserialize)]
 pub(super) struct HeldBy<'a> {
     #[serde(with = "converted_list")]
-    holders: Cow<'a, [crate::HolderView]>,
+    holders: Cow<'a, [request::HolderView]>,
     queue_len: u64,
     hold_off_ms: u64,
     is_done: bool,
 }
 
-impl HasForm for crate::HeldBy {
+impl HasForm for request::HeldBy {
     type Form<'a> = HeldBy<'a>;
 }
 
-impl<'a> TryFrom<&'a crate::HeldBy> for HeldBy<'a> {
+impl<'a> TryFrom<&'a request::HeldBy> for HeldBy<'a> {
     type Error = TooNew;
 
-    fn try_from(value: &'a crate::HeldBy) -> Result<Self, TooNew> {
-        let crate::HeldBy { holders, queue_len, hold_off_ms, is_done, unshown, lock, running_period } = value;
+    fn try_from(value: &'a request::HeldBy) -> Result<Self, TooNew> {
+        let request::HeldBy { holders, queue_len, hold_off_ms, is_done, unshown, lock, running_period } = value;
         require_default("unshown", unshown)?;
         require_default("lock", lock)?;
         require_default("running_period", running_period)?;
@@ -204,7 +210,7 @@ impl<'a> TryFrom<&'a crate::HeldBy> for HeldBy<'a> {
     }
 }
 
-impl From<HeldBy<'_>> for crate::HeldBy {
+impl From<HeldBy<'_>> for request::HeldBy {
     fn from(form: HeldBy<'_>) -> Self {
         Self {
             holders: form.holders.into_owned(),
@@ -221,25 +227,25 @@ impl From<HeldBy<'_>> for crate::HeldBy {
 #[derive(Serialize, Deserialize)]
 pub(super) struct LockView<'a> {
     #[serde(with = "converted_list")]
-    holders: Cow<'a, [crate::HolderView]>,
+    holders: Cow<'a, [request::HolderView]>,
     #[serde(with = "converted_list")]
-    waiters: Cow<'a, [crate::WaiterView]>,
+    waiters: Cow<'a, [request::WaiterView]>,
 }
 
-impl HasForm for crate::LockView {
+impl HasForm for request::LockView {
     type Form<'a> = LockView<'a>;
 }
 
-impl<'a> TryFrom<&'a crate::LockView> for LockView<'a> {
+impl<'a> TryFrom<&'a request::LockView> for LockView<'a> {
     type Error = TooNew;
 
-    fn try_from(value: &'a crate::LockView) -> Result<Self, TooNew> {
-        let crate::LockView { holders, waiters } = value;
+    fn try_from(value: &'a request::LockView) -> Result<Self, TooNew> {
+        let request::LockView { holders, waiters } = value;
         Ok(Self { holders: Cow::Borrowed(holders), waiters: Cow::Borrowed(waiters) })
     }
 }
 
-impl From<LockView<'_>> for crate::LockView {
+impl From<LockView<'_>> for request::LockView {
     fn from(form: LockView<'_>) -> Self {
         Self { holders: form.holders.into_owned(), waiters: form.waiters.into_owned() }
     }
@@ -258,15 +264,15 @@ pub(super) struct HolderView<'a> {
     done: bool,
 }
 
-impl HasForm for crate::HolderView {
+impl HasForm for request::HolderView {
     type Form<'a> = HolderView<'a>;
 }
 
-impl<'a> TryFrom<&'a crate::HolderView> for HolderView<'a> {
+impl<'a> TryFrom<&'a request::HolderView> for HolderView<'a> {
     type Error = TooNew;
 
-    fn try_from(value: &'a crate::HolderView) -> Result<Self, TooNew> {
-        let crate::HolderView { fence, owner, key, mode, acquired_at, left_ms, metadata, cooldown, done, terms } =
+    fn try_from(value: &'a request::HolderView) -> Result<Self, TooNew> {
+        let request::HolderView { fence, owner, key, mode, acquired_at, left_ms, metadata, cooldown, done, terms } =
             value;
         require_default("terms", terms)?;
         Ok(Self {
@@ -283,7 +289,7 @@ impl<'a> TryFrom<&'a crate::HolderView> for HolderView<'a> {
     }
 }
 
-impl From<HolderView<'_>> for crate::HolderView {
+impl From<HolderView<'_>> for request::HolderView {
     fn from(form: HolderView<'_>) -> Self {
         Self {
             fence: form.fence,
@@ -307,21 +313,21 @@ pub(super) struct WaiterView<'a> {
     metadata: Cow<'a, Metadata>,
 }
 
-impl HasForm for crate::WaiterView {
+impl HasForm for request::WaiterView {
     type Form<'a> = WaiterView<'a>;
 }
 
-impl<'a> TryFrom<&'a crate::WaiterView> for WaiterView<'a> {
+impl<'a> TryFrom<&'a request::WaiterView> for WaiterView<'a> {
     type Error = TooNew;
 
-    fn try_from(value: &'a crate::WaiterView) -> Result<Self, TooNew> {
-        let crate::WaiterView { owner, waiting_ms, metadata, terms } = value;
+    fn try_from(value: &'a request::WaiterView) -> Result<Self, TooNew> {
+        let request::WaiterView { owner, waiting_ms, metadata, terms } = value;
         require_default("terms", terms)?;
         Ok(Self { owner: Cow::Borrowed(owner), waiting_ms: *waiting_ms, metadata: Cow::Borrowed(metadata) })
     }
 }
 
-impl From<WaiterView<'_>> for crate::WaiterView {
+impl From<WaiterView<'_>> for request::WaiterView {
     fn from(form: WaiterView<'_>) -> Self {
         Self {
             owner: form.owner.into_owned(),

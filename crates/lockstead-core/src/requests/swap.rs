@@ -5,9 +5,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::{LockKey, Metadata, RequestId};
-use crate::record::REQUEST_BYTES_MAX;
-use crate::units::{Fence, Ttl};
+use crate::base::name::{LockKey, Metadata, RequestId};
+use crate::base::units::{Fence, Ttl};
+use crate::state::record::REQUEST_BYTES_MAX;
 
 /// The most locks of a swap.
 pub const STEPS_MAX: usize = 64;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::LockKey;
-use crate::record::Mode;
+use super::record::Mode;
+use crate::base::name::LockKey;
 
 /// The highest limit of a semaphore.
 pub const LIMIT_MAX: u32 = 1_000_000;

@@ -14,23 +14,23 @@ mod forms;
 
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::{JobChange, JobRefusal, JobSetting};
-use crate::keys::{Denied, KeyChange, KeyRefusal, Verb};
-use crate::name::LockKey;
-use crate::notes::{LockNotes, LockPause, NoteChange, Sequenced};
-use crate::request::{Break, Broken, Cancel, Get, GiveBack, Grant, Renew, Renewal};
-use crate::shown::Unshown;
-use crate::swap::{Found, Swap};
+use crate::base::name::LockKey;
+use crate::requests::request::{self, Break, Broken, Cancel, Get, GiveBack, Grant, Renew, Renewal};
+use crate::requests::shown::Unshown;
+use crate::requests::swap::{Found, Swap};
+use crate::state::jobs::{JobChange, JobRefusal, JobSetting};
+use crate::state::keys::{Denied, KeyChange, KeyRefusal, Verb};
+use crate::state::notes::{LockNotes, LockPause, NoteChange, Sequenced};
 
 use forms::converted;
 
-/// The form of [`crate::Op`], for `#[serde(with = "v1::Op")]`.
+/// The form of [`request::Op`], for `#[serde(with = "v1::Op")]`.
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "crate::Op")]
+#[serde(remote = "request::Op")]
 #[expect(missing_docs, reason = "the variants are those of the remote type")]
 pub enum Op {
-    Acquire(#[serde(with = "converted")] crate::Acquire),
-    Release(#[serde(with = "converted")] crate::Release),
+    Acquire(#[serde(with = "converted")] request::Acquire),
+    Release(#[serde(with = "converted")] request::Release),
     Renew(Renew),
     Get(Get),
     GiveBack(GiveBack),
@@ -48,16 +48,16 @@ pub enum Op {
     Note(LockKey, NoteChange),
 }
 
-/// The form of [`crate::Outcome`], for `#[serde(with = "v1::Outcome")]`.
+/// The form of [`request::Outcome`], for `#[serde(with = "v1::Outcome")]`.
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "crate::Outcome")]
+#[serde(remote = "request::Outcome")]
 #[expect(missing_docs, reason = "the variants are those of the remote type")]
 pub enum Outcome {
     Granted(Grant),
-    Held(#[serde(with = "converted")] crate::HeldBy),
+    Held(#[serde(with = "converted")] request::HeldBy),
     LimitExceeded {
         #[serde(with = "Limited")]
-        what: crate::Limited,
+        what: request::Limited,
         limit: u64,
         current: u64,
     },
@@ -65,7 +65,7 @@ pub enum Outcome {
     Released,
     Renewed(Renewal),
     NotHolder,
-    Got(#[serde(with = "converted")] crate::LockView),
+    Got(#[serde(with = "converted")] request::LockView),
     NotHeld,
     GaveBack,
     Broken(Broken),
@@ -82,7 +82,7 @@ pub enum Outcome {
     #[serde(skip)]
     BrokenSeveral(Broken, Vec<LockKey>),
     #[serde(skip)]
-    GotPart(crate::LockView, Unshown),
+    GotPart(request::LockView, Unshown),
     #[serde(skip)]
     JobChanged,
     #[serde(skip)]
@@ -104,13 +104,13 @@ pub enum Outcome {
     #[serde(skip)]
     Superseded(LockKey, Box<Sequenced>),
     #[serde(skip)]
-    GotNoted(crate::LockView, Unshown, Box<LockNotes>),
+    GotNoted(request::LockView, Unshown, Box<LockNotes>),
     #[serde(skip)]
     FailedCheck(String),
 }
 
 #[derive(Serialize, Deserialize)]
-#[serde(remote = "crate::Limited")]
+#[serde(remote = "request::Limited")]
 enum Limited {
     Locks,
     Bytes,

@@ -19,17 +19,17 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
 
-use crate::events::{Event, Position};
+use crate::base::identity::NodeId;
+use crate::base::level::Level;
+use crate::base::name::{KeyName, LockKey, Metadata, OwnerName, listed};
+use crate::base::units::{Fence, LeaseTime, Ttl};
 use crate::formats::records::Fact;
-use crate::identity::NodeId;
-use crate::jobs::{Job, Jobs};
-use crate::keys::Keys;
-use crate::level::Level;
-use crate::name::{KeyName, LockKey, Metadata, OwnerName, listed};
-use crate::notes::Notes;
-use crate::record::{Batch, BatchError, Hold, Record};
-use crate::residue::Residue;
-use crate::units::{Fence, LeaseTime, Ttl};
+use crate::state::events::{Event, Position};
+use crate::state::jobs::{Job, Jobs};
+use crate::state::keys::Keys;
+use crate::state::notes::Notes;
+use crate::state::record::{Batch, BatchError, Hold, Record};
+use crate::state::residue::Residue;
 
 pub use holders::Holders;
 pub(crate) use holders::{Lookup, TokenBytes};

@@ -11,7 +11,7 @@
 //! 3. What a gap longer than the maximum lost is never made up.
 //! 4. Only [`LeaseClock::skip_to`] breaks invariant 2, and only while nothing ends by the clock but a hold-off.
 
-use crate::units::LeaseTime;
+use super::units::LeaseTime;
 
 /// The most by which a client may overrate a wait that a node has measured, beyond its own margin.
 ///

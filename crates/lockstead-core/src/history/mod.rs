@@ -19,10 +19,10 @@ use serde::{Deserialize, Serialize};
 
 use self::groups::{Groups, ShapeKey};
 pub use self::search::{PastLock, Search};
-use crate::events::{Details, Ending, Position};
-use crate::name::LockKey;
-use crate::record::Hold;
-use crate::units::WallTime;
+use crate::base::name::LockKey;
+use crate::base::units::WallTime;
+use crate::state::events::{Details, Ending, Position};
+use crate::state::record::Hold;
 
 /// The default budget, in bytes.
 pub const HISTORY_BYTES_DEFAULT: u64 = 16 << 20;

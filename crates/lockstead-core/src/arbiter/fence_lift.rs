@@ -13,9 +13,9 @@
 //!    and bounds the effect of a wrong clock. ADR 18 lists the exceptions.
 //! 3. A restored counter is not lifted until true time has passed it. Lease time proves that, whatever the wall clock says.
 
-use crate::identity::ClusterId;
+use crate::base::identity::ClusterId;
+use crate::base::units::{FENCE_MAX, Fence, LeaseTime, WallTime};
 use crate::table::Table;
-use crate::units::{FENCE_MAX, Fence, LeaseTime, WallTime};
 
 /// The bound of a lift: a day in microseconds. A restore starts this far ahead of the clock, which has caught up by the end
 /// of the default hold-off.

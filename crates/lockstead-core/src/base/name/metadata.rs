@@ -80,7 +80,7 @@ impl Metadata {
         let (mut labels, mut left) = (self.labels(), bytes_max);
         labels.sort_by_key(|(key, _)| !first.contains(key));
         labels.retain(|label| {
-            let rest = left.checked_sub(crate::encoding::encoded_bytes(label));
+            let rest = left.checked_sub(crate::base::encoding::encoded_bytes(label));
             left = rest.unwrap_or(left);
             rest.is_some()
         });
@@ -150,7 +150,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::encoding::{decode, encode_onto};
+    use crate::base::encoding::{decode, encode_onto};
 
     fn encoded(value: &impl Serialize) -> Vec<u8> {
         let mut bytes = Vec::new();

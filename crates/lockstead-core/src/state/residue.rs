@@ -9,15 +9,15 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::encoding;
-use crate::identity::NodeId;
-use crate::jobs::Jobs;
-use crate::keys::Keys;
-use crate::level::Level;
-use crate::name::LockKey;
-use crate::notes::{LockNotes, Notes};
-use crate::record::Hold;
-use crate::units::{FENCE_MAX, Fence, LeaseTime, Ttl, in_words};
+use super::jobs::Jobs;
+use super::keys::Keys;
+use super::notes::{LockNotes, Notes};
+use super::record::Hold;
+use crate::base::encoding;
+use crate::base::identity::NodeId;
+use crate::base::level::Level;
+use crate::base::name::LockKey;
+use crate::base::units::{FENCE_MAX, Fence, LeaseTime, Ttl, in_words};
 
 /// What a snapshot keeps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

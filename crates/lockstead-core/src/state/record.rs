@@ -8,15 +8,16 @@
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::jobs::{Job, JobExtra, JobNotes, RunResult};
+use super::keys::Key;
+use super::notes::LockNotes;
+use super::terms::{Extent, Terms, Via};
+use crate::base::encoding;
+use crate::base::level::Level;
+use crate::base::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
+use crate::base::units::{Fence, LeaseTime, Token, Ttl, WallTime};
 pub use crate::compat::SessionId;
-use crate::jobs::{Job, JobExtra, JobNotes, RunResult};
-use crate::keys::Key;
-use crate::level::Level;
-use crate::name::{BreakReason, KeyName, LockKey, Metadata, OwnerName, RequestId};
-use crate::notes::LockNotes;
-use crate::terms::{Extent, Terms, Via};
-use crate::units::{Fence, LeaseTime, Token, Ttl, WallTime};
-use crate::{encoding, v0};
+use crate::formats::v0;
 
 /// The version byte of a batch of level 1.
 pub const BATCH_VERSION: u8 = 1;

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
-use crate::encoding;
-use crate::identity::NodeId;
-use crate::name::{LockKey, Metadata, OwnerName, RequestId};
-use crate::record::{Hold, Live, Mode, Record};
-use crate::residue::Residue;
-use crate::terms::Extent;
-use crate::units::{Fence, LeaseTime, Token, Ttl, WallTime};
+use crate::base::encoding;
+use crate::base::identity::NodeId;
+use crate::base::name::{LockKey, Metadata, OwnerName, RequestId};
+use crate::base::units::{Fence, LeaseTime, Token, Ttl, WallTime};
+use crate::state::record::{Hold, Live, Mode, Record};
+use crate::state::residue::Residue;
+use crate::state::terms::Extent;
 
 /// Exclusive, one permit, no session: the bytes after `request_id` in every old hold. At level 1 they would mean a
 /// shared hold with a TTL of 0, which does not exist.

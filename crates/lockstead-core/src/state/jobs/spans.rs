@@ -11,8 +11,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Job, NUMBER_BYTES_MAX, Schedule};
-use crate::name::CronExpression;
-use crate::units::WallTime;
+use crate::base::name::CronExpression;
+use crate::base::units::WallTime;
 
 pub(crate) const EARLIER_MAX: usize = 8;
 /// What a span takes beyond the text of its schedule: two times, and its tags and lengths.

@@ -9,13 +9,13 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::jobs::RunResult;
-use crate::name::{BreakReason, KeyName, LockKey, LockName, RequestId};
-use crate::notes::LockNotes;
-use crate::record::{Cooldown, DropReason, Hold};
+use super::jobs::RunResult;
+use super::notes::LockNotes;
+use super::record::{Cooldown, DropReason, Hold};
+use super::terms::NAMES_MAX;
+use crate::base::name::{BreakReason, KeyName, LockKey, LockName, RequestId};
+use crate::base::units::{Token, WallTime};
 use crate::table::{Holders, Table};
-use crate::terms::NAMES_MAX;
-use crate::units::{Token, WallTime};
 
 /// The most events in the ring.
 pub const RING_EVENTS_MAX: usize = 65_536;
