@@ -2,19 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::arbiter::Round;
 use crate::base::name::LockKey;
 use crate::requests::request::Op;
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 use crate::table::Table;
 
 /// The id of a session. No hold has one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
-
-/// The earlier name of [`Round`].
-#[doc(hidden)]
-pub type Drain = Round;
 
 impl Hold {
     /// The earlier name of [`Hold::is_redis`].

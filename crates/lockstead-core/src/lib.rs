@@ -3,6 +3,8 @@
 //! Nothing here reads a clock, draws a random number, performs I/O or is `async`: time, tokens and the table are passed
 //! in, so the same state and the same input always give the same output.
 //!
+//! Each folder uses only those after it: `arbiter`, `insight`, `history`, `table`, `formats`, `requests`, `state`, `base`.
+//!
 //! The client and the node both depend on this crate. So it also has two pure text helpers that both need, and that the
 //! lock logic never calls: [`saved_text`] and [`HoldOff::notice`].
 //!
@@ -23,31 +25,40 @@ pub mod table;
 pub use base::{encoding, identity, lease_clock, level, name, saved_text, units};
 pub use formats::{v0, v1};
 pub use requests::{request, shown, swap};
-pub use state::{events, jobs, keys, notes, record, redisson, residue, terms};
+pub use state::{events, jobs, keys, notes, redisson, residue, terms};
 
+#[doc(hidden)]
+pub use arbiter::Drain;
 pub use arbiter::fence_lift::LIFT_MAX;
 pub use arbiter::{Arbiter, Decided, Limits, Now, Restating, Round, WaitedFor, Waits};
-pub use base::identity::{ClusterId, Incarnation, NodeId};
-pub use base::lease_clock::{ClockReading, LeaseClock};
-pub use base::level::Level;
-pub use base::name::{
-    BreakReason, KeyName, LockKey, LockName, Metadata, NameError, NamespaceName, OwnerName, RequestId,
-};
-pub use base::units::{Fence, LeaseTime, LocalTime, Token, Ttl, TtlError, WallTime};
-#[doc(hidden)]
-pub use compat::Drain;
 pub use compat::SessionId;
 pub use formats::outcomes::OutcomeView;
-pub use requests::request::{
+pub use identity::{ClusterId, Incarnation, NodeId};
+pub use jobs::Jobs;
+pub use keys::{
+    Caller, Denied, Key, KeyAction, KeyChange, KeyHash, KeyRefusal, KeySecret, Keys, Readable, Scope, Target, Verb,
+};
+pub use lease_clock::{ClockReading, LeaseClock};
+pub use level::Level;
+pub use name::{BreakReason, KeyName, LockKey, LockName, Metadata, NameError, NamespaceName, OwnerName, RequestId};
+pub use record::{Batch, BatchEncoder, Cooldown, DropReason, Hold, Live, Mode, Record};
+pub use request::{
     Acquire, Answer, Break, Broken, Cancel, Get, GiveBack, Grant, HeldBy, HolderView, Limited, LockView, Op, Outcome,
     Proof, Release, Renew, Renewal, Request, RequestNumber, WaiterView,
 };
-pub use requests::shown::{MayRead, TermsView, Unshown};
-pub use state::jobs::Jobs;
-pub use state::keys::{
-    Caller, Denied, Key, KeyAction, KeyChange, KeyHash, KeyRefusal, KeySecret, Keys, Readable, Scope, Target, Verb,
-};
-pub use state::record::{Batch, BatchEncoder, Cooldown, DropReason, Hold, Live, Mode, Record};
-pub use state::residue::{FencesUsedUp, HoldOff, Residue};
-pub use state::terms::{Extent, Share, Terms, Via};
+pub use residue::{FencesUsedUp, HoldOff, Residue};
+pub use shown::{MayRead, TermsView, Unshown};
 pub use table::{Applied, Holders, Table};
+pub use terms::{Extent, Share, Terms, Via};
+pub use units::{Fence, LeaseTime, LocalTime, Token, Ttl, TtlError, WallTime};
+
+/// The content of the log: batches, their records, and the holds in those.
+pub mod record {
+    pub use crate::compat::SessionId;
+    pub use crate::formats::batch::{
+        BATCH_BYTES_MAX, BATCH_HEADER_BYTES, BATCH_VERSION, Batch, BatchEncoder, BatchError,
+    };
+    pub use crate::state::hold::{Cooldown, Hold};
+    pub use crate::state::record::{DropExtra, DropReason, Live, REQUEST_BYTES_MAX, Record};
+    pub use crate::state::terms::Mode;
+}

@@ -17,7 +17,8 @@ use super::queue::Waiter;
 use crate::base::name::{KeyName, LockKey, RequestId};
 use crate::base::units::LocalTime;
 use crate::requests::request::{Acquire, Cancel, Outcome, Request};
-use crate::state::record::{DropReason, Hold};
+use crate::state::hold::Hold;
+use crate::state::record::DropReason;
 use crate::state::terms::Via;
 use crate::table::Lookup;
 

@@ -6,7 +6,7 @@ use super::Undo;
 use super::decide::RoundBuilder;
 use crate::insight::{Counted, Figures, is_standby};
 use crate::requests::request::{Acquire, Outcome};
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 
 /// A client says itself how long it has waited before. More than this is not believed.
 const WAITED_MS_MAX: u64 = 86_400_000;

@@ -16,7 +16,7 @@ use hashbrown::HashMap;
 use crate::base::name::LockKey;
 use crate::base::units::{Fence, LeaseTime};
 use crate::requests::request::Outcome;
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 use crate::table::Table;
 
 /// The books of the entries in flight, each with its log index, and those of the last round.

@@ -15,7 +15,7 @@ use crate::base::name::{OwnerName, RequestId};
 use crate::base::units::Fence;
 use crate::requests::request::{Op, Proof, Request, RequestNumber};
 use crate::requests::swap::{Change, Standing, Step};
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 
 /// The way in which a request names a hold. An owner or a request id may also fit the hold of another lock. An end is
 /// then decided earlier than it has to be, which does no harm.

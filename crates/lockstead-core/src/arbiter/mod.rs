@@ -23,6 +23,7 @@
 //! | `serve.rs`, `pass.rs` | the queue rule, and its one exception |
 //! | `notes.rs` | pauses and sequence numbers |
 //! | `reserve.rs` | the room for other API keys, once one has filled a limit |
+//! | `usage.rs` | how much of each limit is in use |
 //! | `crosscheck.rs` | a second, independent check of each grant and renewal |
 //! | `claims.rs` | the claimed fences |
 //! | `fence_lift.rs` | the jump of the fencing counter at the first grant of a term |
@@ -70,6 +71,7 @@ mod reserve;
 mod restate;
 mod serve;
 mod swap;
+mod usage;
 mod view;
 
 use std::collections::BTreeMap;
@@ -77,11 +79,12 @@ use std::collections::BTreeMap;
 use crate::base::identity::ClusterId;
 use crate::base::name::LockKey;
 use crate::base::units::{Fence, LeaseTime, LocalTime, Token, WallTime};
+use crate::formats::batch::{BATCH_BYTES_MAX, BatchEncoder};
 use crate::insight::{Chains, Counted, QueuesAsk, Survey, Wait, is_standby};
 use crate::requests::request::{Answer, Request, RequestNumber};
 use crate::state::jobs::JOBS_MAX_DEFAULT;
 use crate::state::keys::{Target, Verb};
-use crate::state::record::{BATCH_BYTES_MAX, BatchEncoder, REQUEST_BYTES_MAX};
+use crate::state::record::REQUEST_BYTES_MAX;
 use crate::state::terms::Load;
 use crate::table::Table;
 
@@ -94,10 +97,8 @@ use overlay::{InFlight, Overlay};
 use pass::{Pass, Passes};
 use pending::{Pending, Rank};
 use queue::{QueuePosition, Queues, Waiter};
-pub use queue::{WaitedFor, Waits};
 
-#[doc(hidden)]
-pub use crate::compat::Drain;
+pub use crate::insight::queues::{WaitedFor, Waits};
 
 /// The bounds of a leader's decisions.
 #[derive(Clone, Copy, Debug)]
@@ -174,6 +175,10 @@ pub struct Round {
     /// The entry's changes to the table.
     changes: Overlay,
 }
+
+/// The earlier name of [`Round`].
+#[doc(hidden)]
+pub type Drain = Round;
 
 /// A request that a round decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,10 +16,10 @@ use hashbrown::hash_map::Entry;
 use crate::base::name::{KeyName, LockKey};
 use crate::base::units::Fence;
 use crate::requests::shown::Unshown;
+use crate::state::hold::Hold;
 use crate::state::jobs::Job;
 use crate::state::keys::Keys;
 use crate::state::notes::{Account, LockNotes};
-use crate::state::record::Hold;
 use crate::table::{Holders, Table};
 
 /// The changes of one round, or of several in a row. What they have not changed is absent.

@@ -16,8 +16,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::name::{LockKey, OwnerName, RequestId};
 use crate::base::units::LocalTime;
 use crate::insight::is_standby;
@@ -79,31 +77,6 @@ struct Queue {
     shares: BTreeMap<QueuePosition, Share>,
     request_ids: HashMap<RequestId, QueuePosition>,
     owners: BTreeSet<(OwnerName, QueuePosition)>,
-}
-
-/// A summary of the queues. A waiter for a pool counts only for the first lock of its list.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Waits {
-    /// How many requests wait.
-    pub requests: u64,
-    /// How many locks have waiters.
-    pub locks: u64,
-    /// How long the oldest of them has waited, in milliseconds; 0 if nobody waits.
-    pub longest_wait_ms: u64,
-    /// The locks, the one with the oldest waiter first. If there are too many to list, half of the list is the locks
-    /// with the oldest waiters, and the rest is those with the longest queues.
-    pub shown: Vec<WaitedFor>,
-}
-
-/// A lock that is waited for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WaitedFor {
-    /// The lock.
-    pub lock: LockKey,
-    /// How many wait for it.
-    pub waiting: u64,
-    /// How long the first of them has waited, in milliseconds, earlier tries included.
-    pub longest_wait_ms: u64,
 }
 
 /// All waiters, with their indexes.

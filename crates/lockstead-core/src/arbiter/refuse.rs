@@ -5,14 +5,16 @@ use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter};
 use crate::base::name::{KeyName, LockKey};
 use crate::base::units::FENCE_MAX;
+use crate::formats::batch::BATCH_BYTES_MAX;
 use crate::requests::request::{Acquire, Limited, Outcome, RequestNumber};
 use crate::requests::shown::{
     HeldBy, HolderView, LockView, SHOWN_BYTES_MAX, SHOWN_MAX, TermsView, Unshown, WaiterView,
 };
+use crate::state::hold::Hold;
 use crate::state::jobs;
 use crate::state::keys::Caller;
 use crate::state::notes::{SEQUENCE_BYTES_MAX, SEQUENCE_NAMES_MAX};
-use crate::state::record::{BATCH_BYTES_MAX, Hold, REQUEST_BYTES_MAX, Record};
+use crate::state::record::{REQUEST_BYTES_MAX, Record};
 use crate::table::Lookup;
 
 /// Once the refusals of a round list this many bytes of holders, further refusals list only the oldest holder. Building

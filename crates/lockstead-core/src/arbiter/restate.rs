@@ -4,7 +4,9 @@
 use super::Restating;
 use super::decide::RoundBuilder;
 use super::view::is_expired;
-use crate::state::record::{BATCH_HEADER_BYTES, Hold, Live, Record};
+use crate::formats::batch::BATCH_HEADER_BYTES;
+use crate::state::hold::Hold;
+use crate::state::record::{Live, Record};
 
 impl RoundBuilder<'_> {
     /// Restates old records at the start of the entry. If a request of this round changes one of them, its record comes

@@ -48,7 +48,7 @@ use super::decide::RoundBuilder;
 use super::queue::{QueuePosition, Waiter};
 use crate::base::name::{KeyName, LockKey, OwnerName};
 use crate::requests::request::{Acquire, Outcome};
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 use crate::state::terms::{Load, Terms};
 use crate::table::Lookup;
 

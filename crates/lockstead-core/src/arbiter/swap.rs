@@ -5,10 +5,11 @@ use crate::base::name::{KeyName, LockKey, Metadata};
 use crate::base::units::{FENCE_MAX, Token, Ttl};
 use crate::requests::request::{Limited, Outcome, Request};
 use crate::requests::swap::{Change, Found, Standing, Step, Swap};
+use crate::state::hold::Hold;
 use crate::state::keys::{Caller, Denied, Target, Verb};
-use crate::state::record::{DropReason, Hold, Mode, REQUEST_BYTES_MAX, Record};
+use crate::state::record::{DropReason, REQUEST_BYTES_MAX, Record};
 use crate::state::redisson::locks_of_latch;
-use crate::state::terms::{Extent, Via};
+use crate::state::terms::{Extent, Mode, Via};
 
 /// Up to this many latches, that of a nested unlock needs no room. It frees none either, so a bound is needed.
 const LATCHES_BEYOND_LIMITS_MAX: u64 = 10_000;

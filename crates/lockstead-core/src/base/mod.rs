@@ -8,3 +8,4 @@ pub mod level;
 pub mod name;
 pub mod saved_text;
 pub mod units;
+pub(crate) mod watched;

@@ -7,6 +7,7 @@
 //! 1. Only this module builds or matches twins, so no other code can overlook one.
 //! 2. A constructor picks the oldest twin that can carry its arguments, so that older nodes can read it.
 
+pub(crate) mod batch;
 pub(crate) mod outcomes;
 pub(crate) mod records;
 pub mod v0;

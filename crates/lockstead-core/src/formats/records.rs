@@ -3,10 +3,11 @@
 use crate::base::level::Level;
 use crate::base::name::{KeyName, LockKey, RequestId};
 use crate::base::units::{Fence, LeaseTime, Ttl, WallTime};
+use crate::state::hold::Hold;
 use crate::state::jobs::{Job, JobNotes, RunResult};
 use crate::state::keys::Key;
 use crate::state::notes::LockNotes;
-use crate::state::record::{DropExtra, DropReason, Hold, Live, Record};
+use crate::state::record::{DropExtra, DropReason, Live, Record};
 
 /// A [`Record`] without twins, as the table applies it. Each variant means the same as the record of that name.
 pub(crate) enum Fact {

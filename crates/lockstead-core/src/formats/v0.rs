@@ -10,9 +10,10 @@ use crate::base::encoding;
 use crate::base::identity::NodeId;
 use crate::base::name::{LockKey, Metadata, OwnerName, RequestId};
 use crate::base::units::{Fence, LeaseTime, Token, Ttl, WallTime};
-use crate::state::record::{Hold, Live, Mode, Record};
+use crate::state::hold::Hold;
+use crate::state::record::{Live, Record};
 use crate::state::residue::Residue;
-use crate::state::terms::Extent;
+use crate::state::terms::{Extent, Mode};
 
 /// Exclusive, one permit, no session: the bytes after `request_id` in every old hold. At level 1 they would mean a
 /// shared hold with a TTL of 0, which does not exist.

@@ -22,7 +22,7 @@ pub use self::search::{PastLock, Search};
 use crate::base::name::LockKey;
 use crate::base::units::WallTime;
 use crate::state::events::{Details, Ending, Position};
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 
 /// The default budget, in bytes.
 pub const HISTORY_BYTES_DEFAULT: u64 = 16 << 20;

@@ -12,9 +12,10 @@
 
 use hashbrown::{HashMap, HashSet};
 
-use super::party::{Party, Proof, is_open_to_guesses};
+use super::party::{Party, is_open_to_guesses};
 use super::survey::{Queue, Survey, Tie};
 use crate::base::units::Fence;
+use crate::requests::caller_holds::Proof;
 use crate::requests::shown::SHOWN_MAX;
 use crate::state::terms::Load;
 

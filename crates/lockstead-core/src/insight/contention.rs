@@ -13,9 +13,9 @@ use crate::base::ids::id_starts;
 use crate::base::name::LockKey;
 use crate::base::units::{LocalTime, WallTime};
 use crate::requests::request::Acquire;
+use crate::state::hold::Hold;
 use crate::state::keys::{Readable, Target};
-use crate::state::record::{Hold, Mode};
-use crate::state::terms::Extent;
+use crate::state::terms::{Extent, Mode};
 use crate::table::Table;
 
 /// The longest time that a leader looks back, in milliseconds.

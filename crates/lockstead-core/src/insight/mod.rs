@@ -9,17 +9,18 @@
 mod chains;
 mod contention;
 mod party;
-mod queues;
+pub(crate) mod queues;
 mod survey;
 mod tally;
 
 pub use self::chains::Chains;
 pub use self::contention::{Contention, Counted, Recent, Top, TopAsk, WINDOW_MS_MAX};
-pub use self::party::{CallerHolds, is_standby};
+pub use self::party::is_standby;
 pub use self::queues::{Link, LinkExtra, QueueReport, QueueSummary, QueuesAsk};
 pub use self::survey::Survey;
 pub(crate) use self::survey::Wait;
 pub use self::tally::Figures;
+pub use crate::requests::caller_holds::CallerHolds;
 
 #[cfg(test)]
 mod tests;

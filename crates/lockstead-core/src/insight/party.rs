@@ -3,33 +3,13 @@
 //! Clients name them in a header. The command line also sends the label `exec`: `PID:FENCE` for each `exec` around it
 //! and, from an `exec`, its own `PID`.
 
-use serde::{Deserialize, Serialize};
-
 use crate::base::name::{KeyName, Metadata, OwnerName};
 use crate::base::units::Fence;
+use crate::requests::caller_holds::Proof;
 use crate::requests::request::Acquire;
 
 /// The most enclosing `exec`s of a waiter that count.
 const ENCLOSING_MAX: usize = 16;
-/// The limits of a header.
-const FENCES_MAX: usize = 32;
-const LIST_BYTES_MAX: usize = 1_024;
-
-/// The holds that can't end while a request waits, as its client names them. The default says that there are none.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CallerHolds {
-    named: Vec<(Fence, Proof)>,
-    /// The caller may have further holds of its process.
-    is_open: bool,
-}
-
-/// The reason to think that a hold belongs to a waiter's caller, the best first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Proof {
-    Known,
-    GuessOfClient,
-    SameParty,
-}
 
 /// A process, as far as the leader can tell. It may have threads, and containers may share a host name and a pid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -38,27 +18,6 @@ pub(super) enum Party<'a> {
     Process { key: Option<&'a KeyName>, host: &'a str, pid: &'a str },
     /// A client that names an owner but no process.
     Owner { key: Option<&'a KeyName>, owner: &'a OwnerName },
-}
-
-impl CallerHolds {
-    /// Reads a list such as `17,42?,?`. Anything else, such as `none`, names no hold.
-    #[must_use]
-    pub fn parse(list: &[u8]) -> Self {
-        Self::try_parse(list).unwrap_or_default()
-    }
-
-    fn try_parse(list: &[u8]) -> Option<Self> {
-        let mut holds = Self::default();
-        let text = Some(list).filter(|list| list.len() <= LIST_BYTES_MAX).and_then(|list| str::from_utf8(list).ok())?;
-        for item in text.split(',').map(str::trim) {
-            match item.strip_suffix('?') {
-                Some("") => holds.is_open = true,
-                Some(fence) => holds.named.push((Fence(fence.parse().ok()?), Proof::GuessOfClient)),
-                None => holds.named.push((Fence(item.parse().ok()?), Proof::Known)),
-            }
-        }
-        (holds.named.len() <= FENCES_MAX).then_some(holds)
-    }
 }
 
 /// The holds that a request names, in its header or in its label `exec`.

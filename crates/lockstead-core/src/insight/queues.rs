@@ -7,11 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::chains::{Blocker, Chains, Step};
 use super::survey::Queue;
-use crate::arbiter::{WaitedFor, Waits};
 use crate::base::name::{LockKey, Metadata, OwnerName};
 use crate::base::units::Fence;
+use crate::state::hold::{Cooldown, Hold};
 use crate::state::keys::{Readable, Target};
-use crate::state::record::{Cooldown, Hold};
 
 /// The most links of one chain.
 const LINKS_MAX: usize = 32;
@@ -21,6 +20,31 @@ const CHAINS_BYTES_MAX: usize = 128 << 10;
 const LINK_BYTES: usize = 160;
 /// The labels that a link shows.
 const LINK_LABELS: [&str; 4] = ["host", "pid", "program", "program_script"];
+
+/// A summary of the queues. A waiter for a pool counts only for the first lock of its list.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Waits {
+    /// How many requests wait.
+    pub requests: u64,
+    /// How many locks have waiters.
+    pub locks: u64,
+    /// How long the oldest of them has waited, in milliseconds; 0 if nobody waits.
+    pub longest_wait_ms: u64,
+    /// The locks, the one with the oldest waiter first. If there are too many to list, half of the list is the locks
+    /// with the oldest waiters, and the rest is those with the longest queues.
+    pub shown: Vec<WaitedFor>,
+}
+
+/// A lock that is waited for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WaitedFor {
+    /// The lock.
+    pub lock: LockKey,
+    /// How many wait for it.
+    pub waiting: u64,
+    /// How long the first of them has waited, in milliseconds, earlier tries included.
+    pub longest_wait_ms: u64,
+}
 
 /// A caller's question about the queues.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

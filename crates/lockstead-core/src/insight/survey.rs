@@ -2,13 +2,14 @@
 
 use hashbrown::HashMap;
 
-use super::party::{Party, Proof, named_holds};
+use super::party::{Party, named_holds};
 use crate::base::name::{KeyName, LockKey};
 use crate::base::units::{Fence, WallTime};
+use crate::requests::caller_holds::Proof;
 use crate::requests::request::Acquire;
 use crate::requests::shown::SHOWN_MAX;
+use crate::state::hold::Hold;
 use crate::state::keys::{Caller, Target, Verb};
-use crate::state::record::Hold;
 use crate::state::terms::Load;
 use crate::table::{Holders, Table};
 

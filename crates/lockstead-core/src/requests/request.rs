@@ -4,18 +4,17 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::caller_holds::CallerHolds;
 use super::shown::Unshown;
 pub use super::shown::{HeldBy, HolderView, LockView, WaiterView};
 use super::swap::{Found, Swap};
 use crate::base::level::Level;
 use crate::base::name::{BreakReason, LockKey, Metadata, OwnerName, RequestId};
 use crate::base::units::{Fence, LocalTime, Token, Ttl, WallTime};
-use crate::insight::CallerHolds;
 use crate::state::jobs::{Due, JobChange, JobRefusal, JobSetting, RunResult};
 use crate::state::keys::{Caller, Denied, KeyChange, KeyRefusal, Verb};
 use crate::state::notes::{LockNotes, LockPause, NoteChange, Sequenced};
-use crate::state::record::Mode;
-use crate::state::terms::{Extent, Terms};
+use crate::state::terms::{Extent, Mode, Terms};
 
 /// Names a request within one node's arbiter; rises with every arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

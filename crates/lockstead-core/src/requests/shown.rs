@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::name::{KeyName, LockKey, Metadata, OwnerName};
 use crate::base::units::{Fence, LeaseTime, WallTime};
-use crate::state::record::{Cooldown, Hold, Mode, Record};
-use crate::state::terms::{Share, Terms, Via};
+use crate::state::hold::{Cooldown, Hold};
+use crate::state::record::Record;
+use crate::state::terms::{Mode, Share, Terms, Via};
 
 /// The most holders of one lock that are shown, and the most waiters.
 pub const SHOWN_MAX: usize = 100;

@@ -9,13 +9,13 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use super::jobs::RunResult;
-use super::notes::LockNotes;
-use super::record::{Cooldown, DropReason, Hold};
+use super::hold::{Cooldown, Hold};
+use super::jobs::{Jobs, RunResult};
+use super::record::DropReason;
 use super::terms::NAMES_MAX;
-use crate::base::name::{BreakReason, KeyName, LockKey, LockName, RequestId};
+use crate::base::name::{KeyName, LockKey, RequestId};
 use crate::base::units::{Token, WallTime};
-use crate::table::{Holders, Table};
+pub use crate::base::watched::Watched;
 
 /// The most events in the ring.
 pub const RING_EVENTS_MAX: usize = 65_536;
@@ -180,13 +180,13 @@ impl Event {
         Self { position, change, hold, ending, ended_at: None, details: None, swap: None }
     }
 
-    /// Completes a grant or an end. A run's job record comes before its hold in the log, so `table` has it already.
-    pub(crate) fn completed(mut self, table: &Table, time: Option<WallTime>, broken_by: Option<KeyName>) -> Self {
+    /// Completes a grant or an end. A run's job record comes before its hold in the log, so `jobs` has it already.
+    pub(crate) fn completed(mut self, jobs: &Jobs, time: Option<WallTime>, broken_by: Option<KeyName>) -> Self {
         if self.change != Change::Held && self.ending.is_none() {
             return self;
         }
         let fence = self.hold.fence;
-        let job = table.jobs().get(&self.hold.lock).filter(|job| job.last_start.fence == fence);
+        let job = jobs.get(&self.hold.lock).filter(|job| job.last_start.fence == fence);
         let (period, result) = (job.map(|job| job.last_start.period), job.and_then(|job| job.result_of(fence)));
         self.details = (job.is_some() || broken_by.is_some()).then(|| Box::new(Details { period, result, broken_by }));
         self.ended_at = self.ending.and(time);
@@ -213,17 +213,6 @@ impl Event {
 }
 
 impl Hold {
-    /// Whether its holder still works under it.
-    pub(crate) fn is_in_use(&self) -> bool {
-        self.cooldown.is_none() && !self.done
-    }
-
-    /// The reason that an operator gave for breaking it.
-    #[must_use]
-    pub fn break_reason(&self) -> Option<&BreakReason> {
-        if let Some(Cooldown::Broken(reason)) = self.cooldown.as_deref() { Some(reason) } else { None }
-    }
-
     /// An estimate of the memory that a copy keeps in use, in bytes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
@@ -234,60 +223,6 @@ impl Hold {
         let reason = self.break_reason().map(|reason| reason.as_str().len());
         let texts = names.chain(owner).chain(reason).chain(self.metadata.len_bytes());
         size_of::<Event>() + texts.map(|bytes| bytes + OVERHEAD).sum::<usize>()
-    }
-}
-
-/// The locks that somebody watches.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Watched {
-    /// One lock.
-    Name(LockName),
-    /// All locks whose names begin with this.
-    Prefix(String),
-}
-
-impl Watched {
-    /// Whether this lock is one of them.
-    #[must_use]
-    pub fn has(&self, lock: &LockKey) -> bool {
-        match self {
-            Self::Name(name) => lock.name() == name.as_str(),
-            Self::Prefix(prefix) => lock.name().starts_with(prefix.as_str()),
-        }
-    }
-
-    /// Their holds, by name and then by fence. A hold of several locks comes once for each, and a latch not at all.
-    pub fn holds<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = (&'a LockKey, &'a Hold)> {
-        let holds = self.locks(table, "").flat_map(|(lock, holders)| holders.by_fence().map(move |hold| (lock, hold)));
-        holds.filter(|(_, hold)| !hold.is_latch())
-    }
-
-    /// Those of them that are held and come after the name `after`, in order.
-    pub fn locks<'a>(
-        &'a self,
-        table: &'a Table,
-        after: &str,
-    ) -> impl Iterator<Item = (&'a LockKey, &'a Holders)> + use<'a> {
-        let (prefix, locks_max) = self.range();
-        table.locks(prefix, after).take(locks_max).filter(|(lock, _)| self.has(lock))
-    }
-
-    /// Those of them that have notes and come after the name `after`, in order.
-    pub fn notes<'a>(
-        &'a self,
-        table: &'a Table,
-        after: &str,
-    ) -> impl Iterator<Item = (&'a LockKey, &'a LockNotes)> + use<'a> {
-        let (prefix, locks_max) = self.range();
-        table.notes().list(prefix, after).take(locks_max).filter(|(lock, _)| self.has(lock))
-    }
-
-    /// The start of their names, and the most that they can be.
-    fn range(&self) -> (&str, usize) {
-        match self {
-            Self::Name(name) => (name.as_str(), 1),
-            Self::Prefix(prefix) => (prefix.as_str(), usize::MAX),
-        }
     }
 }
 

@@ -12,9 +12,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::events::Watched;
 use crate::base::name::{KeyName, LockKey, LockName, NAME_BYTES_MAX, NameError};
 use crate::base::units::WallTime;
+use crate::base::watched::Watched;
 
 /// The most keys of a cluster, revoked ones included.
 pub const KEYS_MAX: usize = 10_000;

@@ -2,10 +2,11 @@
 //! report a change. The table puts these parts together.
 
 pub mod events;
+pub(crate) mod hold;
 pub mod jobs;
 pub mod keys;
 pub mod notes;
-pub mod record;
+pub(crate) mod record;
 pub mod redisson;
 pub mod residue;
 pub mod terms;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::hold::Hold;
 use super::jobs::Pause;
-use super::record::Hold;
 use crate::base::name::{BreakReason, KeyName, LockKey, Metadata, listed};
 use crate::base::units::{Fence, WallTime};
 

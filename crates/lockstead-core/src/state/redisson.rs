@@ -3,7 +3,7 @@
 //! Its unlock script sets a *latch*: a short-lived key that stops a retried unlock from counting twice. A latch is an
 //! ordinary hold, but it needs no scope of its own, and lists, counts and watches leave it out.
 
-use super::record::Hold;
+use super::hold::Hold;
 use super::terms::Via;
 
 const LATCH_PREFIX: &str = "redisson_unlock_latch:";

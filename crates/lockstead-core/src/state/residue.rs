@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::hold::Hold;
 use super::jobs::Jobs;
 use super::keys::Keys;
 use super::notes::{LockNotes, Notes};
-use super::record::Hold;
 use crate::base::encoding;
 use crate::base::identity::NodeId;
 use crate::base::level::Level;

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::record::Mode;
 use crate::base::name::LockKey;
 
 /// The highest limit of a semaphore.
@@ -19,6 +18,16 @@ pub const NAMES_MAX: usize = 64;
 /// The most bytes that the names of one hold take together, so that its record stays within
 /// [`REQUEST_BYTES_MAX`](crate::record::REQUEST_BYTES_MAX).
 pub const NAMES_BYTES_MAX: usize = 20 * 1_024;
+
+/// How a hold shares its lock.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Mode {
+    /// Alone.
+    #[default]
+    Exclusive,
+    /// With other shared holds.
+    Shared,
+}
 
 /// How many permits of a lock a hold takes, and how many may be taken in all while it lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

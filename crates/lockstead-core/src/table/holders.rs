@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::name::{OwnerName, RequestId};
 use crate::base::units::{Fence, LeaseTime, Ttl};
 use crate::requests::shown::{HolderView, MayRead, Unshown, show_holds};
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 use crate::state::terms::Load;
 
 /// The live holds of one lock: at least one.

@@ -23,12 +23,14 @@ use crate::base::identity::NodeId;
 use crate::base::level::Level;
 use crate::base::name::{KeyName, LockKey, Metadata, OwnerName, listed};
 use crate::base::units::{Fence, LeaseTime, Ttl};
+use crate::formats::batch::{Batch, BatchError};
 use crate::formats::records::Fact;
 use crate::state::events::{Event, Position};
+use crate::state::hold::Hold;
 use crate::state::jobs::{Job, Jobs};
 use crate::state::keys::Keys;
 use crate::state::notes::Notes;
-use crate::state::record::{Batch, BatchError, Hold, Record};
+use crate::state::record::Record;
 use crate::state::residue::Residue;
 
 pub use holders::Holders;
@@ -43,7 +45,7 @@ mod names;
 mod orders;
 mod recent;
 mod slots;
-mod usage;
+mod watched;
 
 /// What the table did with an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -144,7 +146,7 @@ impl Table {
                     self.share_texts(&mut hold);
                     let before = self.state(index, hold.clone());
                     let event = Event::of_statement(position, before.as_ref(), hold);
-                    observe(batch.time, event.completed(self, end_time, broken_by.take()));
+                    observe(batch.time, event.completed(self.jobs(), end_time, broken_by.take()));
                 }
                 Fact::Renew { fence, ttl, deadline } => {
                     if let Some(hold) = self.renew(fence, ttl, deadline)
@@ -161,7 +163,7 @@ impl Table {
                     let swap = ended_by.take();
                     if let Some(hold) = self.drop_hold(&lock, fence) {
                         let event = Event { swap, ..Event::of_drop(position, hold, reason) };
-                        observe(batch.time, event.completed(self, end_time, None).with_result(result));
+                        observe(batch.time, event.completed(self.jobs(), end_time, None).with_result(result));
                     }
                 }
                 Fact::Key(key) => self.residue.keys.put(key),

@@ -10,7 +10,7 @@ use std::collections::BinaryHeap;
 
 use super::Holders;
 use crate::base::units::Fence;
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 
 /// Capacity that is never given back, in elements.
 const CAPACITY_KEPT: usize = 1_024;
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use crate::base::name::{LockKey, LockName, Metadata};
     use crate::base::units::{LeaseTime, Token, Ttl, WallTime};
-    use crate::state::record::Mode;
+    use crate::state::terms::Mode;
 
     fn hold(fence: u64) -> Hold {
         Hold {

@@ -12,8 +12,8 @@ use crate::base::name::{KeyName, LockKey, Metadata, OwnerName, RequestId};
 use crate::base::units::{Fence, Token, Ttl, WallTime};
 use crate::requests::request;
 use crate::requests::shown::{TermsView, Unshown};
-use crate::state::record::{Cooldown, Mode};
-use crate::state::terms::Extent;
+use crate::state::hold::Cooldown;
+use crate::state::terms::{Extent, Mode};
 
 /// One of today's structs that has a form of level 1.
 pub(super) trait HasForm: Sized + 'static {

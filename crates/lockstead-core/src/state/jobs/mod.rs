@@ -18,7 +18,7 @@ pub(crate) use self::records::key_bytes;
 pub use self::spans::Span;
 use crate::base::name::{BreakReason, CronExpression, HOST_BYTES_MAX, HostLabel, KeyName, LockKey, ZoneName};
 use crate::base::units::{Fence, WallTime};
-use crate::state::record::Hold;
+use crate::state::hold::Hold;
 
 /// The most job records of a cluster, unless it is configured otherwise.
 pub const JOBS_MAX_DEFAULT: u64 = 10_000;

@@ -1,11 +1,11 @@
 //! The use of the limits that the arbiter enforces, so that operators hear of one before it is reached.
 
-use super::Table;
-use crate::arbiter::Limits;
+use super::Limits;
 use crate::base::name::KeyName;
 use crate::state::jobs::JOBS_BYTES_MAX;
 use crate::state::keys::KEYS_MAX;
 use crate::state::notes::{Account, PAUSES_MAX, SEQUENCES_MAX};
+use crate::table::Table;
 
 impl Table {
     /// The name, the use and the bound of each limit of the whole cluster.
