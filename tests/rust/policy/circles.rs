@@ -11,6 +11,11 @@ use crate::policy::{read, root, sources};
 /// The most files of one crate that may need each other.
 const CIRCLE_MAX: usize = 3;
 
+/// The one larger circle. Each of these rules has its state and its part of a round in one file, and the arbiter owns
+/// that state. Ending the circle would split each rule in two, and expose its fields.
+const ARBITER: [&str; 6] =
+    ["arbiter", "arbiter/cancel", "arbiter/decide", "arbiter/ends", "arbiter/pass", "arbiter/pending"];
+
 type Module = Vec<String>;
 
 /// A file: what it defines, and the paths by which it names others.
@@ -128,6 +133,7 @@ fn no_more_than_three_files_need_each_other() {
     check("crates/lockstead-raft/src", 200);
     check("crates/lockstead-server/src", 40);
     check("crates/lockstead-client/src", 200);
+    check("crates/lockstead-core/src", 200);
 }
 
 /// `least`: so many needs are to be found, or the check sees nothing.
@@ -148,7 +154,7 @@ fn check(folder: &str, least: usize) {
             .filter(|module| reached_from(&needs, module).contains(start))
             .map(|module| module.join("/"))
             .collect();
-        assert!(circle.len() <= CIRCLE_MAX, "these files need each other: {}", circle.join(", "));
+        assert!(circle.len() <= CIRCLE_MAX || circle == ARBITER, "these files need each other: {}", circle.join(", "));
     }
 }
 

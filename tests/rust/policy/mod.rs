@@ -3,6 +3,7 @@
 //! Read from `cargo metadata` and from the files themselves, so that a change of a boundary is a change of this file.
 
 mod circles;
+mod core;
 mod rooms;
 
 use std::collections::{BTreeMap, BTreeSet};
