@@ -5,6 +5,9 @@
 //! - `health` reports this node's status and readiness.
 //! - `sim` and `bugs` are the hooks for the simulator and the chaos tests.
 //! - This file has the other public methods. They only delegate: logic and state belong to the other modules.
+//!
+//! A future is compiled in each crate that polls it, often several times. So those that are off the path of a lock request
+//! are boxed, in functions that are never inlined.
 
 mod bugs;
 mod health;
@@ -19,6 +22,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use lockstead_api::{
     ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, SnapshotAnswer,
     UnhealthyMember, UpgradeAnswer,
@@ -156,8 +160,9 @@ impl Replica {
     }
 
     /// Calls the script caches of the other nodes, for up to a second. Returns the first source that one of them has.
-    pub async fn call_script_caches(&self, call: ScriptCall) -> Option<Vec<u8>> {
-        self.scripts.call_others(call).await
+    #[inline(never)]
+    pub fn call_script_caches(&self, call: ScriptCall) -> BoxFuture<'_, Option<Vec<u8>>> {
+        Box::pin(self.scripts.call_others(call))
     }
 
     /// Reads this node's table at some moment after the call, so the read is linearizable. Waits up to `time_left`.
@@ -189,16 +194,18 @@ impl Replica {
     ///
     /// # Errors
     /// [`SubmitError::NoLeader`].
-    pub async fn queues(&self, ask: QueuesAsk, time_left: Duration) -> Result<QueueReport, SubmitError> {
-        self.requests.queues(ask, time_left).await
+    #[inline(never)]
+    pub fn queues(&self, ask: QueuesAsk, time_left: Duration) -> BoxFuture<'_, Result<QueueReport, SubmitError>> {
+        Box::pin(self.requests.queues(ask, time_left))
     }
 
     /// Reports the locks with the highest figures; `None` if the leader is of a release that keeps none.
     ///
     /// # Errors
     /// [`SubmitError::NoLeader`].
-    pub async fn top(&self, ask: TopAsk, time_left: Duration) -> Result<Option<Top>, SubmitError> {
-        self.requests.top(ask, time_left).await
+    #[inline(never)]
+    pub fn top(&self, ask: TopAsk, time_left: Duration) -> BoxFuture<'_, Result<Option<Top>, SubmitError>> {
+        Box::pin(self.requests.top(ask, time_left))
     }
 
     /// Counts a Redis client's failed take for [`Replica::top`]. The leader learns of it within a second.
@@ -288,8 +295,9 @@ impl Replica {
     }
 
     /// Reads the other members' clocks if this node has just started, and knows too few for [`Self::cluster_time`].
-    pub async fn learn_cluster_time(&self) {
-        learn_cluster_time(&self.node).await;
+    #[inline(never)]
+    pub fn learn_cluster_time(&self) -> BoxFuture<'_, ()> {
+        Box::pin(learn_cluster_time(&self.node))
     }
 
     /// What this node has done as leader since its start.
@@ -311,8 +319,9 @@ impl Replica {
     ///
     /// # Errors
     /// After [`JoinError::NotYet`], try again later. [`JoinError::Refused`] is final.
-    pub async fn join(&self, peers: &[String], join_as: JoinAs) -> Result<(), JoinError> {
-        self.members.join(peers, join_as).await
+    #[inline(never)]
+    pub fn join<'a>(&'a self, peers: &'a [String], join_as: JoinAs) -> BoxFuture<'a, Result<(), JoinError>> {
+        Box::pin(self.members.join(peers, join_as))
     }
 
     /// Asks the leader to change the membership or to hand over leadership. Takes at most `wait_ms` plus 5 s.
@@ -322,14 +331,16 @@ impl Replica {
     ///
     /// # Errors
     /// [`MemberError`].
-    pub async fn change_members(&self, request: MemberRequest) -> Result<MemberAnswer, MemberError> {
-        self.members.change_members(request).await
+    #[inline(never)]
+    pub fn change_members(&self, request: MemberRequest) -> BoxFuture<'_, Result<MemberAnswer, MemberError>> {
+        Box::pin(self.members.change_members(request))
     }
 
     /// The level of the cluster, and the version that each member runs now. Without a leader, the level is the last one
     /// that this node knows. Takes 2 s at most.
-    pub async fn upgrade_status(&self) -> UpgradeAnswer {
-        self.members.upgrade_status().await
+    #[inline(never)]
+    pub fn upgrade_status(&self) -> BoxFuture<'_, UpgradeAnswer> {
+        Box::pin(self.members.upgrade_status())
     }
 
     /// Has the leader raise the cluster to the highest level of this build. Repeating it is harmless. A call that is
@@ -337,8 +348,9 @@ impl Replica {
     ///
     /// # Errors
     /// [`MemberError`]; a refusal names the members that are down or too old.
-    pub async fn finish_upgrade(&self) -> Result<FinishUpgradeAnswer, MemberError> {
-        self.members.finish_upgrade().await
+    #[inline(never)]
+    pub fn finish_upgrade(&self) -> BoxFuture<'_, Result<FinishUpgradeAnswer, MemberError>> {
+        Box::pin(self.members.finish_upgrade())
     }
 
     /// Whether the data directory was deleted or replaced while this node ran. It stops then, and writes nothing more.
@@ -382,8 +394,9 @@ impl Replica {
     ///
     /// # Errors
     /// [`RestoreError`] if the node belongs to a cluster already.
-    pub async fn found(&self, founders: u64) -> Result<Begun, RestoreError> {
-        self.founder.found(founders).await
+    #[inline(never)]
+    pub fn found(&self, founders: u64) -> BoxFuture<'_, Result<Begun, RestoreError>> {
+        Box::pin(self.founder.found(founders))
     }
 
     /// Founds a cluster from a backup, with this node as its only member and without any hold. A cancelled or failed
@@ -391,8 +404,13 @@ impl Replica {
     ///
     /// # Errors
     /// [`RestoreError`] if the backup can't be used, or if the node belongs to a cluster already.
-    pub async fn restore(&self, backup: &Backup, lineage: NewLineage) -> Result<Begun, RestoreError> {
-        self.founder.restore(backup, lineage).await
+    #[inline(never)]
+    pub fn restore<'a>(
+        &'a self,
+        backup: &'a Backup,
+        lineage: NewLineage,
+    ) -> BoxFuture<'a, Result<Begun, RestoreError>> {
+        Box::pin(self.founder.restore(backup, lineage))
     }
 
     /// The [`Backup::checksum`] of the backup from which this node founded its cluster, if there was one.
@@ -406,8 +424,9 @@ impl Replica {
     ///
     /// # Errors
     /// [`SnapshotError`].
-    pub async fn snapshot(&self, time_max: Duration) -> Result<SnapshotAnswer, SnapshotError> {
-        self.snapshots.snapshot(time_max).await
+    #[inline(never)]
+    pub fn snapshot(&self, time_max: Duration) -> BoxFuture<'_, Result<SnapshotAnswer, SnapshotError>> {
+        Box::pin(self.snapshots.snapshot(time_max))
     }
 
     /// Takes a backup of this node's table. It contains no hold.
@@ -423,9 +442,12 @@ impl Replica {
 
     /// Hands leadership to the best successor, if this node leads and another voter can take over. Then
     /// fails the requests that still wait here with [`SubmitError::NoLeader`]. Takes at most `time_max`.
-    pub async fn hand_over(&self, time_max: Duration) {
-        self.members.step_down(time_max).await;
-        self.node.draining.cancel();
+    #[inline(never)]
+    pub fn hand_over(&self, time_max: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.members.step_down(time_max).await;
+            self.node.draining.cancel();
+        })
     }
 
     /// Resolves when this node has to stop.
@@ -434,10 +456,13 @@ impl Replica {
     }
 
     /// Stops the node. It takes no more requests, and syncs its files.
-    pub async fn shutdown(&self) {
-        self.node.shutdown().await;
-        // A snapshot that was deleted in the last moment is written again.
-        let _loss = tokio::time::timeout(LAST_LOOK_TIME_MAX, self.health.find_loss()).await;
-        self.archive.save_at_stop().await;
+    #[inline(never)]
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.node.shutdown().await;
+            // A snapshot that was deleted in the last moment is written again.
+            let _loss = tokio::time::timeout(LAST_LOOK_TIME_MAX, self.health.find_loss()).await;
+            self.archive.save_at_stop().await;
+        })
     }
 }

@@ -91,11 +91,11 @@ impl<N: Locks> Gate<N> {
     /// Refuses an API key that the cluster doesn't know, before the request causes any further work.
     pub(crate) async fn admit(&self, by: &Caller) -> Result<(), Refused> {
         let Caller::Key(hash) = by else { return Ok(()) };
-        // Box these two futures, which rarely have work to do, to keep the future of every request small.
+        // Box this future, which rarely has work to do, to keep the future of every request small.
         if !self.node.with_keys(|keys| keys.name_of(*hash).is_some()) {
             Box::pin(self.confirm_new_key(*hash)).await?;
         }
-        Box::pin(self.node.learn_cluster_time()).await;
+        self.node.learn_cluster_time().await;
         Ok(())
     }
 

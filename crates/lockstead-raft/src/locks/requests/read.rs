@@ -7,6 +7,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{Level, Table};
 use openraft::async_runtime::WatchReceiver as _;
@@ -24,7 +25,14 @@ impl Requests {
     }
 
     /// Waits until this node has applied all that was committed `age_max` before this call.
-    pub(crate) async fn catch_up(&self, age_max: Duration, time_left: Duration) -> Result<(), SubmitError> {
+    ///
+    /// The box keeps the future from being compiled again for each reader.
+    #[inline(never)]
+    pub(crate) fn catch_up(&self, age_max: Duration, time_left: Duration) -> BoxFuture<'_, Result<(), SubmitError>> {
+        Box::pin(self.until_caught_up(age_max, time_left))
+    }
+
+    async fn until_caught_up(&self, age_max: Duration, time_left: Duration) -> Result<(), SubmitError> {
         let called = Instant::now();
         let ends = called + time_left;
         let index = {
