@@ -1,4 +1,4 @@
-//! The loss of a cluster, and the runbooks of `docs/backup.md` that begin a new one.
+//! The loss of a cluster, and the runbooks of `docs/backup.md` and `docs/recovery.md` that begin a new one.
 
 use std::rc::Rc;
 

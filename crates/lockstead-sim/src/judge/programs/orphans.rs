@@ -1,4 +1,4 @@
-//! The check for locks that nobody owns. The exceptions are those of `docs/guarantees.md` and `docs/writing-a-client.md`.
+//! The check for locks that nobody owns. The exceptions are those of `docs/lock-reference.md` and `docs/writing-a-client.md`.
 
 use lockstead_core::{DropReason, Fence, Hold};
 
