@@ -1,4 +1,7 @@
-"""The image and the Compose file in Podman, by the commands of the manual. Of a release, they need only the image."""
+"""The image and the Compose file in Docker Engine and in Podman, by the commands of the manual.
+
+Of a release, the tests build only the image, and without PGO.
+"""
 
 import json
 import re
@@ -7,21 +10,25 @@ from functools import partial
 
 import pytest
 
-from tests.deploy.packages.engine import COMPOSE, ENGINE_TOOLS, new_engine
+from tests.deploy.packages.docker import DOCKER_TOOLS, new_docker
+from tests.deploy.packages.podman import PODMAN_TOOLS, new_podman
 from tests.deploy.packages.support import ARCH, run, section
+from tests.support.cgroups import ON_CGROUP_V1
 from tests.support.expect import PATIENCE, eventually
 from tests.support.packaging import IMAGE_TOOLS, Image, make_release
 from tests.support.tools import Unpacked
 
-pytestmark = [pytest.mark.full, pytest.mark.needs(*ENGINE_TOOLS, *IMAGE_TOOLS)]
+pytestmark = [pytest.mark.full, pytest.mark.needs(*IMAGE_TOOLS)]
 
+ENGINES = [
+    pytest.param(new_docker, id="docker", marks=[ON_CGROUP_V1, pytest.mark.needs(*DOCKER_TOOLS)]),
+    pytest.param(new_podman, id="podman", marks=pytest.mark.needs(*PODMAN_TOOLS)),
+]
 BUSYBOX = Unpacked("busybox-static")
 USER = "65532"
 # The lock in the manual's ENTRYPOINT.
 JOB_LOCK = "jobs/nightly"
 PUBLISHED = "--publish=127.0.0.1:7401:7401"
-# Podman would add a writable /tmp and /run, which Docker and Kubernetes don't.
-READ_ONLY = "--read-only", "--read-only-tmpfs=false"
 SERVE = "serve", "--data-dir=/data", "--bootstrap", "--listen=0.0.0.0:7401", "--advertise=node:7401"
 SERVE_PLAIN = *SERVE, "--allow-unauthenticated"
 
@@ -51,14 +58,14 @@ def lockstead(image):
     return partial(run, image.root / "lockstead")
 
 
-@pytest.fixture
-def engine(files, tmp_path):
+@pytest.fixture(params=ENGINES)
+def engine(request, files, tmp_path):
     """It has the image loaded, and its folder has the files where the manual expects them."""
     (tmp_path / "target").mkdir()
     (tmp_path / "target/release-files").symlink_to(files)
     (tmp_path / "deploy").mkdir()
     shutil.copy(*files.glob("*-compose.yaml"), tmp_path / "deploy/compose.yaml")
-    with new_engine(tmp_path) as started:
+    with request.param(tmp_path) as started:
         started.shell(manual("The image", "docker load"))
         yield started
 
@@ -78,12 +85,12 @@ def start_job(engine, node):
     (context / "bin").mkdir(parents=True)
     shutil.copy(BUSYBOX.folder / "bin/busybox", context / "bin/sh")
     lines = "FROM scratch", "COPY bin/ /bin/", manual("Jobs in your own image", ("COPY", "ENTRYPOINT")), f"USER {USER}"
-    (context / "Containerfile").write_text("\n".join(lines))
-    engine.podman("build", "--pull-never", "--layers=false", "--tag=localhost/job", context)
+    (context / "Dockerfile").write_text("\n".join(lines))
+    engine.build("localhost/job", context)
     endpoint = f"http://{node.inspect()['NetworkSettings']['IPAddress']}:7401"
 
     def start(script):
-        options = *READ_ONLY, "--cap-drop=ALL", f"--env=LOCKSTEAD_ENDPOINTS={endpoint}"
+        options = *engine.READ_ONLY, "--cap-drop=ALL", f"--env=LOCKSTEAD_ENDPOINTS={endpoint}"
         return engine.start("job", *options, "localhost/job", "sh", "-c", script)
 
     return start
@@ -110,8 +117,8 @@ def test_without_arguments_the_image_serves_until_it_is_stopped(engine, lockstea
     (node,) = eventually("the container runs", engine.containers, within=PATIENCE)
     node.until_healthy()
     hold(lockstead, "report")
-    assert "report" in engine.podman("exec", node.name, "lockstead", "list")
-    engine.podman("stop", node.name)
+    assert "report" in engine.run("exec", node.name, "lockstead", "list")
+    engine.run("stop", node.name)
     assert running.wait(PATIENCE) == 0
 
 
@@ -121,14 +128,14 @@ def test_the_image_does_not_run_as_root(node):
 
 
 def test_a_new_volume_keeps_a_lock_for_the_next_container(engine, image, lockstead):
-    words = PUBLISHED, *READ_ONLY, "--hostname=node", "--volume=locks:/data", image.name, *SERVE_PLAIN
+    words = PUBLISHED, *engine.READ_ONLY, "--hostname=node", "--volume=locks:/data", image.name, *SERVE_PLAIN
     first = engine.start("first", *words)
     first.until_healthy()
     assert first.is_read_only("/")
     assert first.is_read_only("/tmp")
     fence = hold(lockstead, "report")
     assert first.stop() == 0
-    engine.podman("rm", "first")
+    engine.run("rm", "first")
 
     engine.start("second", *words).until_healthy()
     assert fences(lockstead, "report") == [fence]
@@ -153,7 +160,7 @@ def test_the_health_check_works_with_tls(engine, image, lockstead):
     run("chown", "--recursive", f"{USER}:{USER}", certs / "node")
     variables = [f"--env={line}" for line in manual("The image", "LOCKSTEAD_").splitlines()]
     # /data is writable only because the image declares it as a volume.
-    options = *READ_ONLY, "--hostname=node", f"--volume={certs}/node:/tls:ro", *variables
+    options = *engine.READ_ONLY, "--hostname=node", f"--volume={certs}/node:/tls:ro", *variables
     node = engine.start("node", *options, image.name, *SERVE, "--tls-dir=/tls")
     node.until_healthy()
     assert node.stop() == 0
@@ -173,7 +180,7 @@ class TestExecAsPid1:
         pid = re.search(r"orphan (\d+)", job.log())[1]
         orphan = job.process() / "root/proc" / pid
         assert "PPid:\t1\n" in (orphan / "status").read_text()
-        job.engine.podman("exec", job.name, "sh", "-c", f"kill {pid}")
+        job.engine.run("exec", job.name, "sh", "-c", f"kill {pid}")
         job.until("has no zombie", lambda: not orphan.exists())
 
     def test_a_stop_lets_the_job_clean_up_under_the_lock(self, start_job, lockstead):
@@ -201,12 +208,11 @@ class TestExecAsPid1:
 
 
 def compose_up(engine):
-    """Returns the nodes. Compose waits for the results of the health checks that are run here."""
+    """Returns the nodes. Compose waits for the results of their health checks."""
     waiting = engine.in_background(manual("Compose", "docker compose"))
 
     def has_ended():
-        for node in engine.containers():
-            node.passes_health_check()
+        engine.run_health_checks()
         return waiting.poll() is not None
 
     eventually("Compose finds all nodes healthy", has_ended, within=2 * PATIENCE)
@@ -216,7 +222,6 @@ def compose_up(engine):
     return nodes
 
 
-@pytest.mark.needs(COMPOSE)
 class TestCompose:
     @pytest.fixture
     def endpoints(self):
@@ -233,7 +238,7 @@ class TestCompose:
             assert int(*status["CapBnd"], 16) == 0
             assert status["NoNewPrivs"] == ["1"]
             assert node.is_read_only("/")
-            assert re.fullmatch(r"7401/tcp -> 127\.0\.0\.1:\d+\n", engine.podman("port", node.name))
+            assert re.fullmatch(r"7401/tcp -> 127\.0\.0\.1:\d+\n", engine.run("port", node.name))
 
     def test_each_node_serves_the_host_and_other_containers(self, engine, image, lockstead, endpoints):
         compose_up(engine)
@@ -242,7 +247,7 @@ class TestCompose:
             lockstead("exec", "outside", "--endpoints", endpoint, "--", "true")
         for name in "node1", "node2", "node3":
             acquire = "acquire", name, f"--endpoints=http://{name}:7401"
-            engine.podman("run", "--rm", "--network=lockstead_default", image.name, *acquire)
+            engine.run("run", "--rm", "--network=lockstead_default", image.name, *acquire)
 
     def test_a_lock_outlives_a_restart_of_each_node(self, engine, lockstead):
         nodes = compose_up(engine)
@@ -250,24 +255,24 @@ class TestCompose:
         for node in nodes:
             assert node.stop() == 0
             lockstead("exec", f"without/{node.name}", "--timeout=60s", "--", "true")
-            engine.podman("start", node.name)
+            engine.run("start", node.name)
             node.until_healthy()
             assert fences(lockstead, "report") == [fence]
 
     def test_a_node_that_crashes_comes_back(self, engine):
         node, *_ = compose_up(engine)
         engine.shell(f"kill -KILL {node.inspect()['State']['Pid']}")
-        eventually("Podman restarts it", lambda: node.inspect()["RestartCount"] == 1, within=PATIENCE)
-        eventually("it is healthy again", node.passes_health_check, within=PATIENCE)
+        eventually("the engine restarts it", lambda: node.inspect()["RestartCount"] == 1, within=PATIENCE)
+        eventually("it is healthy again", node.is_healthy, within=PATIENCE)
 
     def test_the_health_check_fails_without_a_quorum(self, engine):
         last, *others = compose_up(engine)
         for node in others:
             assert node.stop() == 0
-        last.until("fails its health check", lambda: not last.passes_health_check())
+        last.until("fails its health check", lambda: not last.is_healthy())
         result = last.inspect()["State"]["Health"]["Log"][-1]
         assert "not ready" in result["Output"]
-        engine.podman("start", others[0].name)
+        engine.run("start", others[0].name)
         last.until_healthy()
 
     def test_locks_survive_down_unless_it_deletes_the_volumes(self, engine, lockstead):
