@@ -9,6 +9,7 @@ permissions:
   contents: read
 
 jobs:
+  # GitHub's runners have cgroup v2, so the step `statefulset` skips its tests here.
   full:
     uses: ./.github/workflows/debian.yml
     with:

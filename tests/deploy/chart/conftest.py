@@ -1,6 +1,4 @@
-"""Each module gets a control plane in a sandbox. With a wider scope, the suites that follow would run in there too."""
-
-import os
+"""A control plane without hosts, in a sandbox. With a wider scope, the suites that follow would run in there too."""
 
 import pytest
 
@@ -16,15 +14,5 @@ def sandbox():
 
 @pytest.fixture(scope="module")
 def api(sandbox, tmp_path_factory):
-    folder = tmp_path_factory.mktemp("control-plane")
-    with pytest.MonkeyPatch.context() as variables:
-        # The caller's settings must not lead a test to a real cluster.
-        for name in list(os.environ):
-            if name.upper().startswith(("HELM_", "KUBE")):
-                variables.delenv(name)
-        for name in "HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME":
-            variables.setenv(name, str(folder / "helm"))
-        variables.setenv("KUBECONFIG", str(folder / "kubeconfig"))
-        variables.setenv("KUBECACHEDIR", str(folder / "cache"))
-        with control_plane(sandbox, folder) as started:
-            yield started
+    with control_plane(sandbox, tmp_path_factory.mktemp("control-plane")) as started:
+        yield started

@@ -1,13 +1,16 @@
-"""A real etcd, kube-apiserver and kube-controller-manager on loopback, and Helm and kubectl to call them."""
+"""A real etcd, kube-apiserver and kube-controller-manager, and Helm and kubectl to call them."""
 
 import base64
 import http.client
 import json
+import os
 import ssl
 import subprocess
 import threading
 from contextlib import contextmanager
 from functools import partial
+
+import pytest
 
 from tests.support.expect import eventually
 from tests.support.packaging import HELM
@@ -19,12 +22,14 @@ KUBERNETES = Conda("kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd
 CONTROL_PLANE_TOOLS = *SANDBOX_TOOLS, Debian("openssl"), KUBERNETES, HELM
 PORT = 6443
 TOKEN = "test"
+SERVICES = "10.96.0.0/16"
 CONTROLLERS = "statefulset,job,serviceaccount,endpointslice,disruption,garbagecollector,pvc-protection"
 GROUPS = {
     "endpointslices": "apis/discovery.k8s.io/v1",
     "jobs": "apis/batch/v1",
     "poddisruptionbudgets": "apis/policy/v1",
     "statefulsets": "apis/apps/v1",
+    "storageclasses": "apis/storage.k8s.io/v1",
 }
 
 wait_for = partial(eventually, within=120)
@@ -50,31 +55,42 @@ def daemon(sandbox, folder, *command):
 class Api:
     """The API server, with one connection for each thread."""
 
-    def __init__(self, ca):
-        self._ca = ca
+    def __init__(self, address, ca):
+        self._address, self._ca = address, ca
         self._local = threading.local()
 
     def call(self, method, kind, namespace=None, name="", body=None):
         """Returns None if the object is gone, or if another has taken its name."""
-        if not hasattr(self._local, "connection"):
-            context = ssl.create_default_context(cafile=self._ca)
-            self._local.connection = http.client.HTTPSConnection("127.0.0.1", PORT, context=context, timeout=60)
-        path = "/".join(filter(None, [GROUPS.get(kind, "api/v1"), namespace and f"namespaces/{namespace}", kind, name]))
-        content = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        headers = {"authorization": f"Bearer {TOKEN}", "content-type": content}
-        for attempts_left in (1, 0):
-            try:
-                self._local.connection.request(method, f"/{path}", body and json.dumps(body), headers)
-                response = self._local.connection.getresponse()
-                break
-            except (ConnectionError, ssl.SSLEOFError):
-                # The server closes idle connections.
-                self._local.connection.close()
-                if not attempts_left:
-                    raise
+        response = self._request(method, kind, namespace, name, body)
         answer = json.load(response)
         assert response.status < 300 or response.status in (404, 409), answer
         return answer if response.status < 300 else None
+
+    def changes(self, kind, namespace, after):
+        """Yields the object of each change after a resource version, for up to a second."""
+        for line in self._request("GET", kind, namespace, f"?watch=true&timeoutSeconds=1&resourceVersion={after}"):
+            event = json.loads(line)
+            assert event.get("type") in ("ADDED", "MODIFIED", "DELETED"), event
+            yield event["object"]
+
+    def _request(self, method, kind, namespace, name, body=None):
+        if not hasattr(self._local, "connection"):
+            context = ssl.create_default_context(cafile=self._ca)
+            self._local.connection = http.client.HTTPSConnection(self._address, PORT, context=context, timeout=60)
+        path = "/".join(filter(None, [GROUPS.get(kind, "api/v1"), namespace and f"namespaces/{namespace}", kind, name]))
+        content = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        headers = {"authorization": f"Bearer {TOKEN}", "content-type": content}
+
+        def send():
+            self._local.connection.request(method, f"/{path}", body and json.dumps(body), headers)
+            return self._local.connection.getresponse()
+
+        try:
+            return send()
+        except (ConnectionError, ssl.SSLEOFError):
+            # The server closes idle connections.
+            self._local.connection.close()
+            return send()
 
     def get(self, kind, namespace, name):
         return self.call("GET", kind, namespace, name)
@@ -99,8 +115,22 @@ class Api:
 
 
 @contextmanager
-def control_plane(sandbox, folder):
-    """Starts it. KUBECONFIG must name the file `kubeconfig` in the folder, which is written here."""
+def settings_in(folder):
+    """Leads Helm and kubectl to the file `kubeconfig` in this folder, and never to the caller's real cluster."""
+    with pytest.MonkeyPatch.context() as variables:
+        for name in list(os.environ):
+            if name.upper().startswith(("HELM_", "KUBE")):
+                variables.delenv(name)
+        for name in "HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME":
+            variables.setenv(name, str(folder / "helm"))
+        variables.setenv("KUBECONFIG", str(folder / "kubeconfig"))
+        variables.setenv("KUBECACHEDIR", str(folder / "cache"))
+        yield
+
+
+@contextmanager
+def control_plane(sandbox, folder, address="127.0.0.1", controller_options=""):
+    """Starts it, for Helm and kubectl too. Its kubeconfig and its logs are in the folder."""
     run("openssl", "genrsa", "-out", folder / "accounts.key", "2048")
     (folder / "tokens.csv").write_text(f"{TOKEN},admin,1,system:masters\n")
     ca = folder / "pki/apiserver.crt"
@@ -110,7 +140,7 @@ def control_plane(sandbox, folder):
         "current-context": "test",
         "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
         "clusters": [
-            {"name": "test", "cluster": {"server": f"https://127.0.0.1:{PORT}", "certificate-authority": str(ca)}}
+            {"name": "test", "cluster": {"server": f"https://{address}:{PORT}", "certificate-authority": str(ca)}}
         ],
         "users": [{"name": "test", "user": {"token": TOKEN}}],
     }
@@ -118,15 +148,17 @@ def control_plane(sandbox, folder):
     kubeconfig.touch(0o600)
     kubeconfig.write_text(json.dumps(config))
     server = f"""kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=pki --secure-port={PORT}
-        --bind-address=127.0.0.1 --advertise-address=127.0.0.1 --endpoint-reconciler-type=none
-        --service-cluster-ip-range=10.96.0.0/16 --token-auth-file=tokens.csv --service-account-issuer=test
+        --bind-address={address} --advertise-address={address} --endpoint-reconciler-type=none
+        --kubelet-preferred-address-types=InternalIP
+        --service-cluster-ip-range={SERVICES} --token-auth-file=tokens.csv --service-account-issuer=test
         --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key"""
     controllers = f"""kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --secure-port=0
-        --controllers={CONTROLLERS}"""
-    with daemon(sandbox, folder, "etcd", "--data-dir=etcd"), daemon(sandbox, folder, *server.split()):
+        --controllers={CONTROLLERS} {controller_options}"""
+    etcd = "etcd", "--data-dir=etcd", "--unsafe-no-fsync"
+    with settings_in(folder), daemon(sandbox, folder, *etcd), daemon(sandbox, folder, *server.split()):
         wait_for("the API server", lambda: run("kubectl", "get", "--raw=/readyz", check=False).returncode == 0)
         with daemon(sandbox, folder, *controllers.split()):
-            yield Api(ca)
+            yield Api(address, ca)
 
 
 class Release:
@@ -134,13 +166,18 @@ class Release:
 
     def __init__(self, api, namespace, release="locks", helm="helm"):
         self.api, self.namespace, self.release, self.program = api, namespace, release, helm
-        self.name = f"{release}-lockstead"
+        self.name = release if "lockstead" in release else f"{release}-lockstead"
 
-    def helm(self, command, *words, check=True):
-        chart = [under_test().tree / "deploy/chart"] if command in ("install", "upgrade", "template") else []
+    def helm_command(self, command, *words, product=None):
+        chart = (
+            [(product or under_test()).tree / "deploy/chart"] if command in ("install", "upgrade", "template") else []
+        )
         kept = ["--reuse-values"] if command == "upgrade" else []
         options = [f"--set={word}" if "=" in word and word[0] != "-" else word for word in words]
-        return run(self.program, command, self.release, *chart, *kept, *options, "-n", self.namespace, check=check)
+        return [self.program, command, self.release, *chart, *kept, *options, "-n", self.namespace]
+
+    def helm(self, command, *words, check=True, product=None):
+        return run(*self.helm_command(command, *words, product=product), check=check)
 
     def refusal(self, command, *words):
         done = self.helm(command, *words, check=False)

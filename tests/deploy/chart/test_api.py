@@ -1,5 +1,6 @@
 """The chart against a real API server and its controllers, with Helm 4 and Helm 3. No pod runs."""
 
+import base64
 import itertools
 import json
 import re
@@ -9,7 +10,6 @@ from pathlib import Path
 import pytest
 
 from tests.deploy.chart.control_plane import CONTROL_PLANE_TOOLS, Release, run, wait_for
-from tests.deploy.chart.kubelet import entries_of
 from tests.support.product import ROOT, under_test
 from tests.support.tools import Conda, Debian
 
@@ -138,11 +138,21 @@ def node_of(release):
     return release.api.get("statefulsets", release.namespace, release.name)["spec"]["template"]["spec"]["containers"][0]
 
 
+def entries_of(source, release):
+    """The variables that an item of `envFrom` stands for."""
+    [(kind, reference)] = source.items()
+    plural = {"configMapRef": "configmaps", "secretRef": "secrets"}[kind]
+    found = release.api.get(plural, release.namespace, reference["name"])
+    assert found or reference.get("optional"), f"the pod would wait for {source}"
+    entries = (found or {}).get("data", {})
+    return {key: base64.b64decode(value).decode() if kind == "secretRef" else value for key, value in entries.items()}
+
+
 def may_create_a_cluster(release, node=None):
     """Whether a node that started now on an empty volume could, even if its image has no --existing-cluster."""
     node, variables = node or node_of(release), {}
     for source in node["envFrom"]:
-        variables |= entries_of(source, release.api, release.namespace)
+        variables |= entries_of(source, release)
     return "--bootstrap" in node["args"] or variables.get("LOCKSTEAD_BOOTSTRAP") == "true"
 
 

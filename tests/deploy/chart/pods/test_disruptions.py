@@ -1,0 +1,76 @@
+"""A client keeps its lock while pods are taken away: by a rolling upgrade, by drains, and by a loss of power."""
+
+import subprocess
+
+from tests.deploy.chart.control_plane import wait_for
+from tests.deploy.chart.pods.cluster import KEY, MARKS, PAGE, SHARED_HOSTS
+from tests.deploy.chart.pods.hosts import is_ready
+from tests.deploy.hosts.administrator import printed
+from tests.support.product import LAST_RELEASE, LastRelease, under_test
+
+pytestmark = MARKS
+
+
+def test_a_rolling_upgrade_from_the_last_release_waits_for_stale_dns_caches(cluster, request):
+    """The leader finds a new pod at once, and the other node only when its cache expires.
+
+    If the new pod were ready before that, Kubernetes would stop the leader, and leave two nodes that can't talk.
+    """
+    upgrade, finish = (printed(PAGE, "Helm upgrade and rollback", index) for index in (0, 1))
+    if isinstance(under_test(), LastRelease):
+        # An upgrade to the same version would restart nothing.
+        upgrade = upgrade.replace("-values", "-values --set podAnnotations.restart=now")
+
+    cluster.install(KEY, product=LAST_RELEASE)
+    founders = cluster.settled(3)
+    # The pods are replaced from the last to the first.
+    cluster.make_leader(founders[1])
+    request.addfinalizer(cluster.kubernetes.names.restart)
+    cluster.kubernetes.names.restart(cached_on=[cluster.host_of(0), cluster.host_of(2)])
+    old = cluster.addresses()
+    with cluster.holding():
+        cluster.as_admin(upgrade)
+        cluster.as_admin(finish)
+    assert cluster.settled(3) == founders
+    assert not set(old.values()) & set(cluster.addresses().values())
+    version = cluster.shell("lockstead --version").stdout.split()[1]
+    assert {pod["spec"]["containers"][0]["image"].split(":")[1] for pod in cluster.pods().values()} == {version}
+
+
+def test_of_two_drains_at_once_the_second_waits_for_the_pod_of_the_first(cluster):
+    def drain(host):
+        with (cluster.folder / host).open("w") as log:
+            return cluster.kubernetes.sandbox.start("kubectl", "drain", host, stdout=log, stderr=subprocess.STDOUT)
+
+    cluster.install(KEY)
+    founders = cluster.settled(3)
+    cluster.make_leader(founders[0])
+    with cluster.holding():
+        drains = {host: drain(host) for host in (cluster.host_of(0).name, cluster.host_of(1).name)}
+        [first] = wait_for("a drain to end", lambda: [host for host in drains if drains[host].poll() is not None])
+        [second] = drains.keys() - {first}
+        wait_for("the other to be refused", lambda: "disruption budget" in (cluster.folder / second).read_text())
+        assert drains[second].poll() is None
+
+        # Each other host has a node, so an evicted pod waits for its own.
+        cluster.kubectl("uncordon", first)
+        assert [process.wait(120) for process in drains.values()] == [0, 0]
+        cluster.kubectl("uncordon", second)
+        assert cluster.settled(3) == founders
+    assert cluster.history.fewest_ready_nodes(since=3) == 2
+
+
+def test_the_leaders_host_loses_power_and_its_pod_moves_when_the_node_is_deleted(cluster):
+    cluster.install(KEY, SHARED_HOSTS)
+    founders = cluster.settled(3)
+    ordinal = next(it for it in founders if cluster.host_of(it) is not cluster.kubernetes.entrance)
+    host = cluster.host_of(ordinal)
+    cluster.make_leader(founders[ordinal])
+    with cluster.holding() as expect_held:
+        host.power_off()
+        # Until then, the Service leads a third of all new connections to the dead pod.
+        wait_for("Kubernetes to notice", lambda: not is_ready(cluster.pods()[ordinal]))
+        expect_held()
+        cluster.shell(f"NODE={host.name}\n{printed(PAGE, 'A host is gone')}")
+        assert cluster.settled(3) == founders
+        assert cluster.host_of(ordinal) is not host

@@ -1,0 +1,85 @@
+"""Installs with different values: the notes, own Secrets, API keys, leader priorities and a public certificate."""
+
+import re
+import socket
+import ssl
+import urllib.request
+
+import lockstead
+import pytest
+
+from tests.deploy.chart.control_plane import run, wait_for
+from tests.deploy.chart.pods.cluster import BACKUP, KEY, MARKS, PAGE
+from tests.deploy.chart.pods.hosts import DOMAIN
+from tests.deploy.hosts.administrator import mentioned
+
+pytestmark = MARKS
+
+
+def test_the_notes_work_and_prometheus_could_scrape(cluster):
+    notes = cluster.install("keys.prometheus.allow={read:*}")
+    wait, forward, *use = re.findall(r"(?m)^  ((?:kubectl|\(umask|export|lockstead) .*)", notes)
+    cluster.shell(wait)
+    with cluster.forwarding(forward):
+        assert "I have the lock" in cluster.shell("\n".join(use)).stdout
+
+    cluster.settled(3)
+    assert len({cluster.host_of(ordinal) for ordinal in range(3)}) == 3
+    context = ssl.create_default_context(cadata=cluster.secret("ca")["ca.crt"].decode())
+    headers = {"authorization": f"Bearer {cluster.secret('key-prometheus')['key'].decode()}"}
+    request = urllib.request.Request(f"https://{cluster.service}:7401/metrics", headers=headers)
+    assert b"lockstead_voters 3" in urllib.request.urlopen(request, context=context, timeout=10).read()
+
+
+def test_one_node_runs_on_own_secrets_and_a_changed_key_is_rotated(cluster):
+    names = f"*.{cluster.name}-nodes.{cluster.namespace}.svc.{DOMAIN},{cluster.service},localhost"
+    certs = cluster.folder / "certs"
+    run(cluster.lockstead, "cert", "new", certs, "--node", names)
+    ca, node = (certs / "ca.pem").read_bytes(), next(certs.glob("*/node.pem")).read_bytes()
+    old, new = b"lsk_" + b"a" * 32, b"lsk_" + b"b" * 32
+    for name, entries in {
+        "our-node": {"ca.crt": ca, "tls.crt": node, "tls.key": node},
+        "our-admin": {"ca.crt": ca, "tls-combined.pem": (certs / "admin.pem").read_bytes()},
+        "our-key": {"key": old},
+        f"{cluster.name}-ca": {"ca.crt": ca},
+    }.items():
+        cluster.api.put_secret(cluster.namespace, name, entries)
+    cluster.admin_secret = "our-admin"
+    secrets = "tls.source=secret,tls.nodeSecret=our-node,tls.adminSecret=our-admin"
+    own_key = "keys.jobs.existingSecret=our-key,keys.jobs.overlap=0"
+    volume = cluster.add_claim_for_backups()
+    cluster.install("replicas=1,listen=[::]", secrets, KEY, own_key, BACKUP, "backup.keep=0")
+    only = cluster.settled(1)
+    assert cluster.back_up("first")
+    assert list(volume.glob("*.backup"))
+    token = cluster.client(old).acquire("jobs/one", ttl=600)
+
+    cluster.api.put_secret(cluster.namespace, "our-key", {"key": new})
+    cluster.helm("upgrade", "extraArgs={--log-format=json}")
+    assert cluster.settled(1) == only
+    cluster.client(new).renew("jobs/one", token)
+    with pytest.raises(lockstead.Refused):
+        cluster.client(old).renew("jobs/one", token)
+
+    assert f"{cluster.name}-keys" in cluster.refusal("upgrade", "keys.jobs.allow={admin:*}")
+    assert "can't be changed" in cluster.shell(mentioned(PAGE, "API keys", "kubectl logs")).stdout
+
+
+def test_the_preferred_pod_leads_and_a_public_certificate_is_served(cluster):
+    def leader():
+        return cluster.ask("status").get("leader")
+
+    name = "locks.example.com"
+    # Not by `lockstead cert new`, which adds localhost. The administrator calls that name, and trusts another CA.
+    request = f"req -x509 -newkey rsa:2048 -noenc -keyout - -subj /CN={name} -addext subjectAltName=DNS:{name}"
+    public = run("openssl", *request.split(), "-addext", "basicConstraints=CA:FALSE").stdout.encode()
+    cluster.api.put_secret(cluster.namespace, "public", {"tls-combined.pem": public})
+    cluster.install("tls.publicSecret=public", "leaderPriorities={0,0}")
+    voters = cluster.settled(3)
+    wait_for("the third pod to lead", lambda: leader() == voters[2])
+    context = ssl.create_default_context(cafile=cluster.file("public.pem", public))
+    context.wrap_socket(socket.create_connection((cluster.service, 7401), 10), server_hostname=name).close()
+
+    cluster.helm("upgrade", "leaderPriorities={2}")
+    cluster.settled(3)
+    wait_for("the first pod to lead", lambda: leader() == voters[0])
