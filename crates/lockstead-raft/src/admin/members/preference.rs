@@ -21,7 +21,8 @@ impl Members {
     pub(crate) async fn keep_preferring(self: Arc<Self>) {
         loop {
             self.node.beat.next(LOOK_EVERY).await;
-            if self.node.is_being_founded() {
+            let needs_review = self.node.decide(|elector, input| elector.preference.needs_review(input));
+            if !needs_review || self.node.is_being_founded() {
                 continue;
             }
             let verdict = self.node.verdict();

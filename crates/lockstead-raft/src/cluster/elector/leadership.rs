@@ -5,8 +5,11 @@
 //! leaves the election to the others at first.
 //!
 //! It **resigns** when it leads in bad health, and the others can elect a leader without it. A leader that has lost its
-//! quorum pauses its heartbeats instead. A healthy leader hands over: on an operator's request, before it stops, or to a
-//! voter with a higher priority. One resignation needs no decision: a term ends with its task in `locks/leader`.
+//! quorum pauses its heartbeats instead. One resignation needs no decision: a term ends with its task in `locks/leader`.
+//! Bad health is a [`Trouble`] that has lasted, such as a hung disk, a log that falls behind, or a broken link.
+//!
+//! A healthy leader hands over instead (`admin/members/handover.rs`): on an operator's request, before it stops, or to a
+//! voter with a higher priority (`preference.rs`).
 //!
 //! openraft uses each of its intervals as a timeout too, so short intervals fail on slow links and disks. [`Timing`] makes
 //! them long, and these rules act sooner. Only a sole voter uses openraft's own election timer.

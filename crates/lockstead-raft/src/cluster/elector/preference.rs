@@ -55,9 +55,19 @@ impl Preference {
         self.chosen_in_term = term;
     }
 
+    /// Notes who leads, and says whether that is this node although another voter is preferred. Only then is a
+    /// [`Preference::review`] worth the cost of a verdict.
+    pub(crate) fn needs_review(&mut self, input: &Input<'_>) -> bool {
+        self.note_leader(input);
+        let needs_review = input.raft.leads && input.raft.voters().any(|id| is_preferred(input, id));
+        if !needs_review {
+            self.healthy_since.clear();
+        }
+        needs_review
+    }
+
     pub(crate) fn review(&mut self, input: &Input<'_>, verdict: &Verdict) -> Review {
         let now = input.now.instant;
-        self.note_leader(input);
         let candidates = self.candidates(input, verdict);
         self.healthy_since.retain(|candidate, _| candidates.contains(candidate));
         let mut begun = Vec::new();

@@ -1,9 +1,9 @@
 //! The view and the elector of a running node, and the inputs that they need.
 //!
 //! Invariants:
-//! 1. Each is locked only for one call of pure code, and never across an `await`. So its inputs are read first.
+//! 1. Each is locked only for one call of pure code, and never across an `await`. So all inputs but the time are read first.
 //! 2. The view is locked after the elector, and nothing is locked after the view.
-//! 3. Requests and appends use only the view.
+//! 3. So a request or an append may wait for such a call, but never for an action of the elector.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;

@@ -11,6 +11,9 @@
 //! | the peer's own call | the link works in the other direction | [`PeerView::has_called`] |
 //! | the leader's call | a leader reaches this node | [`PeerView::leader_silence`] |
 //!
+//! openraft keeps a leader's heartbeats, and how much of the log each follower has. Those come with the question, in
+//! [`OwnState`].
+//!
 //! Invariants:
 //! 1. No grant or read relies on an answer about liveness. Those only pace elections, and count towards health.
 //! 2. The view tells of the past. So a membership change, a handover and a resignation also ask afresh, and count only
@@ -43,6 +46,8 @@ pub(crate) struct PeerView {
     pub(super) progress: Progress,
     /// This node has an entry too, for its priority.
     peers: BTreeMap<NodeId, Peer>,
+    /// The nodes that have connected to this process. They need not be members.
+    callers: BTreeSet<NodeId>,
     has_polled_all: bool,
     leader_calls: LeaderCalls,
     start_point: Option<u64>,
@@ -62,7 +67,6 @@ struct Peer {
     contact: Option<Contact>,
     /// The answer to the last poll that succeeded.
     report: Option<Report>,
-    has_called: bool,
     /// The log index that the peer had applied when this node started.
     applied_at_start: u64,
     round_trips: Samples,
@@ -156,7 +160,7 @@ impl PeerView {
 
     /// Whether a peer has connected to this process.
     pub(super) fn has_called(&self, id: NodeId) -> bool {
-        self.peers.get(&id).is_some_and(|peer| peer.has_called)
+        self.callers.contains(&id)
     }
 
     /// The usual round trip of probes. It is zero until one was measured.
@@ -350,6 +354,7 @@ impl PeerView {
             started: now,
             progress: Progress::default(),
             peers,
+            callers: BTreeSet::new(),
             has_polled_all: false,
             leader_calls: LeaderCalls::default(),
             start_point: None,
@@ -363,9 +368,9 @@ impl PeerView {
 
     pub(crate) fn note_caller(&mut self, id: NodeId) {
         /// Members are few, and strangers must not fill the memory.
-        const PEERS_MAX: usize = 4_096;
-        if self.peers.len() < PEERS_MAX || self.peers.contains_key(&id) {
-            self.peer(id).has_called = true;
+        const CALLERS_MAX: usize = 4_096;
+        if self.callers.len() < CALLERS_MAX {
+            self.callers.insert(id);
         }
     }
 

@@ -232,6 +232,9 @@ impl World {
         for (id, priority) in &self.priorities {
             self.view.note_report(*id, Report { priority: Some(*priority), ..report(self.now()) });
         }
+        if !self.decide(|elector, input| elector.preference.needs_review(input)) {
+            return;
+        }
         let verdict = verdict(self.raft.leader, self.troubles.clone());
         let review = self.decide(|elector, input| elector.preference.review(input, &verdict));
         actions.extend(review.begun.iter().map(|_| format!("probation {:?}", review.probation)));
