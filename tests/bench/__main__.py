@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.bench import costs, exec_queue, guards, idle, page, redis, waits, watchers
+from tests.bench import costs, exec_queue, guards, idle, memory, page, redis, waits, watchers
 from tests.bench.common import RunError, executable
 from tests.bench.peers import alive, compare, report, strain
 from tests.support import product
@@ -32,6 +32,7 @@ BENCHMARKS = {
     "waits": (waits.__doc__, waits.add_options, waits.run),
     "exec-queue": (exec_queue.__doc__, exec_queue.add_options, exec_queue.run),
     "idle": (idle.__doc__, idle.add_options, idle.run),
+    "memory": (memory.__doc__, memory.add_options, memory.run),
     "costs": (costs.__doc__, None, costs.run),
 }
 RELEASE_BUILD = product.TARGET / "release/lockstead"
