@@ -41,7 +41,7 @@ use futures::FutureExt as _;
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint};
 use lockstead_core::Limits;
 use lockstead_raft::{Replica, ReplicaConfig, StopReason, Tls, has_node};
-use lockstead_server::{ServerConfig, serve_while_starting};
+use lockstead_server::{ServerConfig, memory_warning, serve_while_starting};
 use tokio::runtime::Builder;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -92,6 +92,10 @@ async fn prepare(options: ServeOptions) -> Result<(NodeConfig, Option<Tls>), Fai
         info!("up to {} locks, each for up to {ttl_max}; elections after {election_ms} ms", options.locks_max);
     }
     if let Some(warning) = options.warning() {
+        warn!("{warning}");
+    }
+    // Before the log is replayed, which a node with too little memory doesn't survive.
+    if let Some(warning) = memory_warning(&limits(options), options.history_bytes) {
         warn!("{warning}");
     }
     data_dir::warn_of_conflicts(options);
@@ -235,12 +239,8 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         drain_grace: SHUTDOWN_GRACE,
         log_lines: STDERR.counts().clone(),
         data_dir: Some(data_dir.clone()),
-        limits: Limits {
-            locks_max: config.options.locks_max,
-            bytes_max: config.options.bytes_max,
-            jobs_max: config.options.jobs_max,
-            ..Limits::default()
-        },
+        limits: limits(&config.options),
+        history_bytes: config.options.history_bytes,
         tls,
         ..ServerConfig::default()
     };
@@ -252,6 +252,11 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         stop_serving.clone(),
     );
     Ok((Node { replica, server, stop_serving }, addresses))
+}
+
+fn limits(options: &ServeOptions) -> Limits {
+    let &ServeOptions { locks_max, bytes_max, jobs_max, .. } = options;
+    Limits { locks_max, bytes_max, jobs_max, ..Limits::default() }
 }
 
 /// The host names of this node: those in `--listen` and `--advertise`, and the machine's own.

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use lockstead_core::history::HISTORY_BYTES_DEFAULT;
 use lockstead_core::{Limits, Ttl};
 use lockstead_raft::Tls;
 use rustix::process::{Resource, getrlimit};
@@ -50,6 +51,8 @@ pub struct ServerConfig {
     pub data_dir: Option<PathBuf>,
     /// The limits that this node enforces as leader. The server only warns when one is nearly reached.
     pub limits: Limits,
+    /// The most memory that the node's history takes, in bytes (16 MiB). The server only counts it against the memory limit.
+    pub history_bytes: u64,
 }
 
 impl Default for ServerConfig {
@@ -71,6 +74,7 @@ impl Default for ServerConfig {
             log_lines: LogLines::default(),
             data_dir: None,
             limits: Limits::default(),
+            history_bytes: HISTORY_BYTES_DEFAULT,
         }
     }
 }

@@ -26,21 +26,30 @@ const VERSIONS: [Version; 2] = [
     },
 ];
 
-/// The bytes in use and the limit, or `None` without a limit.
+/// The bytes in use and the limit of the fullest group, or `None` without a limit.
 pub(super) fn usage() -> Option<(u64, u64)> {
-    usage_in(Path::new("/sys/fs/cgroup"), &fs::read_to_string("/proc/self/cgroup").ok()?)
+    groups().into_iter().max_by_key(|(used, limit)| used.saturating_mul(100) / limit)
 }
 
-/// The limits of all groups above this process apply, so this returns that of the fullest. A container may see only its own
-/// group, at `root`.
-fn usage_in(root: &Path, memberships: &str) -> Option<(u64, u64)> {
+/// The lowest limit, in bytes.
+pub(super) fn limit() -> Option<u64> {
+    groups().into_iter().map(|(_, limit)| limit).min()
+}
+
+fn groups() -> Vec<(u64, u64)> {
+    groups_in(Path::new("/sys/fs/cgroup"), &fs::read_to_string("/proc/self/cgroup").unwrap_or_default())
+}
+
+/// The bytes in use and the limit of each group above this process that has one, since all of those apply. A container may
+/// see only its own group, at `root`.
+fn groups_in(root: &Path, memberships: &str) -> Vec<(u64, u64)> {
     let mut found = Vec::new();
     for (controller, group) in memberships.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/")) {
         let Some(version) = VERSIONS.iter().find(|version| version.controller == controller) else { continue };
         found
             .extend(Path::new(group).ancestors().filter_map(|group| version.usage(&root.join(controller).join(group))));
     }
-    found.into_iter().max_by_key(|(used, limit)| used.saturating_mul(100) / limit)
+    found
 }
 
 impl Version {
@@ -59,7 +68,7 @@ impl Version {
 mod tests {
     use super::*;
 
-    fn check(memberships: &str, version: &Version, limits: &[(&str, &str)], expected: Option<(u64, u64)>) {
+    fn check(memberships: &str, version: &Version, limits: &[(&str, &str)], expected: &[(u64, u64)]) {
         let root = tempfile::tempdir().unwrap();
         for (group, limit) in limits {
             let group = root.path().join(version.controller).join(group);
@@ -69,16 +78,16 @@ mod tests {
             let [active, inactive] = version.caches;
             fs::write(group.join("memory.stat"), format!("anon 500\n{active} 100\n{inactive} 200\n")).unwrap();
         }
-        assert_eq!(usage_in(root.path(), memberships), expected);
+        assert_eq!(groups_in(root.path(), memberships), expected);
     }
 
     #[test]
-    fn the_fullest_group_above_the_process_counts_without_its_page_cache() {
+    fn each_group_above_the_process_counts_without_its_page_cache() {
         let [two, one] = &VERSIONS;
-        check("0::/\n", two, &[("", "1000")], Some((600, 1_000)));
-        check("0::/pod/node\n", two, &[("pod", "1000"), ("pod/node", "5000")], Some((600, 1_000)));
-        check("0::/pod/node\n", two, &[("pod/node", "max"), ("other", "1000")], None);
-        check("4:memory:/docker/abc\n0::/\n", one, &[("", "1000")], Some((600, 1_000)));
-        check("4:memory:/\n", one, &[("", "9223372036854771712")], None);
+        check("0::/\n", two, &[("", "1000")], &[(600, 1_000)]);
+        check("0::/pod/node\n", two, &[("pod", "1000"), ("pod/node", "5000")], &[(600, 5_000), (600, 1_000)]);
+        check("0::/pod/node\n", two, &[("pod/node", "max"), ("other", "1000")], &[]);
+        check("4:memory:/docker/abc\n0::/\n", one, &[("", "1000")], &[(600, 1_000)]);
+        check("4:memory:/\n", one, &[("", "9223372036854771712")], &[]);
     }
 }

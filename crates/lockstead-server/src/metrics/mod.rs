@@ -2,7 +2,8 @@
 //!
 //! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log.
 //! `cluster` and `jobs` are gauges that are read from the node at each scrape. `process`, `disk` and `memory` ask the
-//! operating system. `outlook` finds what will break next, for `cluster` and for the node's status.
+//! operating system. `outlook` finds what will break next, for `cluster` and for the node's status. `sizing` checks the
+//! limits on locks against the memory limit.
 //! The metrics of Raft and of the store belong to `lockstead-raft`, and the node registers them here.
 //!
 //! To add a metric, put it into the file of its subject. A gauge that another folder sets is a field of [`Metrics`].
@@ -15,6 +16,7 @@ mod memory;
 mod outlook;
 mod process;
 mod requests;
+mod sizing;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -34,6 +36,7 @@ pub(crate) use self::outlook::Warning;
 pub use self::outlook::near_expiry;
 use self::process::ProcessMetrics;
 use self::requests::RequestMetrics;
+pub use self::sizing::memory_warning;
 use crate::config::{ServerConfig, within_descriptor_limit};
 use crate::jobs::overdue::Overdue;
 use crate::node::Node;
@@ -72,6 +75,7 @@ impl Metrics {
         let disk = DiskMetrics::default();
         let sources = Sources {
             limits: config.limits,
+            history_bytes: config.history_bytes,
             tls: config.tls.clone(),
             disk: disk.clone(),
             connections: connections.clone(),

@@ -1,0 +1,138 @@
+//! The memory that a node needs at its limits, and the warning if its control group allows less.
+//!
+//! Every node keeps every lock, so all run out of memory together, and again at each start. A 429 is far better.
+//!
+//! The constants are upper bounds on the peaks that `python3 -m tests.bench memory` measures, restarts included. They are
+//! the formula of docs/cluster-reference.md#memory.
+
+use lockstead_core::Limits;
+
+use super::memory;
+
+const MIB: u64 = 1 << 20;
+/// The caches and buffers, which a busy node fills however few locks it holds. The history is not among them.
+const BASE_BYTES: u64 = 184 * MIB;
+/// A lock's place in the table and in its indexes.
+const BYTES_PER_LOCK: u64 = 1_000;
+/// The memory for each byte that counts towards `--bytes-max`. It is above 1, because one thread replays the log
+/// at a start, and the allocator doesn't lend that thread's memory to the threads that replace those locks.
+const BYTES_PER_BYTE: u64 = 2;
+/// The size of a lock with the labels that clients send by default. Such locks reach both suggested limits together.
+const USUAL_LOCK_BYTES: u64 = 250;
+
+/// Says so if a node that reaches these limits may not fit the memory limit of this process, and what to do about it.
+#[must_use]
+pub fn memory_warning(limits: &Limits, history_bytes: u64) -> Option<String> {
+    warning(memory::limit()?, Size { locks: limits.locks_max, bytes: limits.bytes_max }, history_bytes)
+}
+
+/// Values of `--locks-max` and `--bytes-max`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Size {
+    locks: u64,
+    bytes: u64,
+}
+
+impl Size {
+    fn memory_bytes(self) -> u64 {
+        self.locks.saturating_mul(BYTES_PER_LOCK).saturating_add(self.bytes.saturating_mul(BYTES_PER_BYTE))
+    }
+
+    /// Round values that fit into `room_bytes`, and are no higher than these. What one limit leaves goes to the other.
+    fn lowered_to(self, room_bytes: u64) -> Option<Self> {
+        let usual_locks = room_bytes / (BYTES_PER_LOCK + BYTES_PER_BYTE * USUAL_LOCK_BYTES);
+        let locks_beside_bytes = room_bytes.saturating_sub(Self { locks: 0, ..self }.memory_bytes()) / BYTES_PER_LOCK;
+        let locks = self.locks.min(round_down(usual_locks.max(locks_beside_bytes), 1_000)?);
+        let bytes_beside_locks = (room_bytes - locks * BYTES_PER_LOCK) / BYTES_PER_BYTE;
+        let bytes =
+            if self.bytes <= bytes_beside_locks { self.bytes } else { round_down(bytes_beside_locks, 100_000)? };
+        Some(Self { locks, bytes })
+    }
+}
+
+/// `None` if nothing is left.
+fn round_down(number: u64, step: u64) -> Option<u64> {
+    (number >= step).then_some(number - number % step)
+}
+
+fn warning(limit_bytes: u64, size: Size, history_bytes: u64) -> Option<String> {
+    let base_bytes = BASE_BYTES.saturating_add(history_bytes);
+    let needed_bytes = base_bytes.saturating_add(size.memory_bytes());
+    if needed_bytes <= limit_bytes {
+        return None;
+    }
+    let advice = match size.lowered_to(limit_bytes.saturating_sub(base_bytes)) {
+        Some(Size { locks, bytes }) => {
+            format!("Raise the memory limit, or give all nodes --locks-max={locks} --bytes-max={bytes}")
+        }
+        None => format!(
+            "No values of these options fit, because a busy node can need {} MiB without its locks. Raise the memory limit",
+            base_bytes.div_ceil(MIB)
+        ),
+    };
+    Some(format!(
+        "the memory limit is {} MiB, but the locks that --locks-max and --bytes-max allow can take a node to {} MiB. \
+         {advice}. See \"Out of memory\" in the runbooks",
+        limit_bytes / MIB,
+        needed_bytes.div_ceil(MIB),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    const DEFAULTS: Size = Size { locks: 1_000_000, bytes: 1 << 30 };
+    const HISTORY_BYTES: u64 = 16 * MIB;
+
+    fn check(limit_mib: u64, size: Size, expected: &str) {
+        let said = warning(limit_mib * MIB, size, HISTORY_BYTES).unwrap_or_else(|| "nothing".to_owned());
+        assert!(said.contains(expected), "{said}");
+    }
+
+    #[test]
+    fn the_warning_names_the_need_and_values_that_fit() {
+        check(256, DEFAULTS, "the memory limit is 256 MiB, but");
+        check(256, DEFAULTS, "can take a node to 3202 MiB");
+        check(256, DEFAULTS, "--locks-max=39000 --bytes-max=9800000.");
+        check(3_201, DEFAULTS, "--locks-max=1000000 --bytes-max=1073300000.");
+        check(3_202, DEFAULTS, "nothing");
+    }
+
+    #[test]
+    fn a_limit_that_is_low_already_stays_and_leaves_more_to_the_other() {
+        check(256, Size { locks: 500, ..DEFAULTS }, "--locks-max=500 --bytes-max=29100000.");
+        check(256, Size { bytes: 4_096, ..DEFAULTS }, "--locks-max=58000 --bytes-max=4096.");
+    }
+
+    #[test]
+    fn no_values_fit_beside_a_base_or_a_history_that_takes_all() {
+        check(201, DEFAULTS, "No values of these options fit");
+        check(128, Size { locks: 1, bytes: 4_096 }, "can need 200 MiB without its locks");
+        assert!(warning(512 * MIB, DEFAULTS, 400 * MIB).unwrap().contains("can need 584 MiB without its locks"));
+    }
+
+    /// Numbers of every order of magnitude.
+    fn up_to_bits(bits: u32) -> impl Strategy<Value = u64> {
+        (0..=bits).prop_flat_map(|bits| 1..=1_u64 << bits)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 5_000, ..ProptestConfig::default() })]
+
+        #[test]
+        fn suggested_values_fit_and_raise_no_limit(locks in up_to_bits(27), bytes in up_to_bits(40), room in up_to_bits(42)) {
+            match (Size { locks, bytes }).lowered_to(room) {
+                Some(lower) => {
+                    prop_assert!(lower.memory_bytes() <= room);
+                    prop_assert!((1..=locks).contains(&lower.locks));
+                    prop_assert!((bytes.min(4_096)..=bytes).contains(&lower.bytes));
+                }
+                None => prop_assert!(room < 2 * MIB),
+            }
+        }
+    }
+}
