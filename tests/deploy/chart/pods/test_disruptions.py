@@ -1,20 +1,47 @@
 """A client keeps its lock while pods are taken away: by a rolling upgrade, by drains, and by a loss of power."""
 
+import ssl
 import subprocess
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
-from tests.deploy.chart.control_plane import wait_for
+from tests.deploy.chart.control_plane import run, wait_for
 from tests.deploy.chart.pods.cluster import KEY, MARKS, PAGE, SHARED_HOSTS
-from tests.deploy.chart.pods.hosts import is_ready
+from tests.deploy.chart.pods.hosts import DOMAIN, is_ready
 from tests.deploy.hosts.administrator import printed
 from tests.support.product import LAST_RELEASE, LastRelease, under_test
 
 pytestmark = MARKS
 
 
-def test_a_rolling_upgrade_from_the_last_release_waits_for_stale_dns_caches(cluster, request):
-    """The leader finds a new pod at once, and the other node only when its cache expires.
+def expect_found_when_ready(cluster, ordinal, old_address):
+    """As soon as a pod's replacement says that it is ready, its name must lead to it on the other hosts."""
+    context = ssl.create_default_context(cadata=cluster.secret("ca")["ca.crt"].decode())
+    context.check_hostname = False
 
-    If the new pod were ready before that, Kubernetes would stop the leader, and leave two nodes that can't talk.
+    def new_address():
+        address = cluster.pods().get(ordinal, {}).get("status", {}).get("podIP")
+        return address != old_address and address
+
+    def says_ready():
+        """The kubelet asks only every 2 s, so it would miss most of the wrong answers."""
+        with suppress(OSError), urllib.request.urlopen(f"https://{address}:7401/readyz", context=context, timeout=3):
+            return True
+        return False
+
+    address = wait_for(f"a new pod {ordinal}", new_address)
+    wait_for(f"pod {ordinal} to be ready", says_ready)
+    name = f"{cluster.name}-{ordinal}.{cluster.name}-nodes.{cluster.namespace}.svc.{DOMAIN}"
+    for host in set(cluster.kubernetes.hosts) - {cluster.host_of(ordinal)}:
+        answer = run("busybox", "nslookup", "-type=a", name, host.name_server, check=False).stdout
+        assert address in answer.split(), f"pod {ordinal} is ready at {address}, but {host.name} finds:\n{answer}"
+
+
+def test_a_rolling_upgrade_from_the_last_release_waits_for_stale_dns_caches(cluster, request):
+    """The leader finds a new pod at once, but the two followers find each other only when their caches expire.
+
+    If they were ready before that, Kubernetes would stop the leader, and leave two nodes that can't talk.
     """
     upgrade, finish = (printed(PAGE, "Helm upgrade and rollback", index) for index in (0, 1))
     if isinstance(under_test(), LastRelease):
@@ -23,16 +50,19 @@ def test_a_rolling_upgrade_from_the_last_release_waits_for_stale_dns_caches(clus
 
     cluster.install(KEY, product=LAST_RELEASE)
     founders = cluster.settled(3)
-    # The pods are replaced from the last to the first.
-    cluster.make_leader(founders[1])
+    # The pods are replaced from the last to the first, so this leader goes after both followers.
+    cluster.make_leader(founders[0])
     request.addfinalizer(cluster.kubernetes.names.restart)
-    cluster.kubernetes.names.restart(cached_on=[cluster.host_of(0), cluster.host_of(2)])
+    cluster.kubernetes.names.restart(cached_on=[cluster.host_of(1), cluster.host_of(2)])
     old = cluster.addresses()
-    with cluster.holding():
-        cluster.as_admin(upgrade)
+    with cluster.holding(), ThreadPoolExecutor() as pool:
+        upgrading = pool.submit(cluster.as_admin, upgrade)
+        # The lock is lost only if both followers are ready too early, so each pod is checked by itself too.
+        for ordinal in 2, 1, 0:
+            expect_found_when_ready(cluster, ordinal, old[ordinal])
+        upgrading.result()
         cluster.as_admin(finish)
     assert cluster.settled(3) == founders
-    assert not set(old.values()) & set(cluster.addresses().values())
     version = cluster.shell("lockstead --version").stdout.split()[1]
     assert {pod["spec"]["containers"][0]["image"].split(":")[1] for pod in cluster.pods().values()} == {version}
 
