@@ -1,40 +1,18 @@
-"""The administrator's shell, and the commands that the manual prints for it."""
+"""The administrator's shell."""
 
 import re
 import shlex
 import subprocess
-import textwrap
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.support.examples.blocks import BLOCK
 from tests.support.expect import PATIENCE, require
-from tests.support.product import Product, under_test
 
 HOSTS = ["n1.example", "n2.example", "n3.example"]
 TTL_SECONDS = 10
 COMMAND_SECONDS_MAX = 600
 VARIABLES = "[ ! -e cluster/admin/env.sh ] || . cluster/admin/env.sh\n"
-
-
-def section(page: str, heading: str, product: Product | None = None) -> str:
-    text = ((product or under_test()).tree / "docs" / page).read_text()
-    return text.partition(f"# {heading}\n")[2].partition("\n##")[0]
-
-
-def printed(page: str, heading: str, index: int = 0, product: Product | None = None) -> str:
-    """A shell block under a heading of the manual."""
-    blocks = [block[3] for block in BLOCK.finditer(section(page, heading, product)) if block[2] == "sh"]
-    require(index < len(blocks), f"{page} lacks a shell block under '{heading}'")
-    return textwrap.dedent(blocks[index])
-
-
-def mentioned(page: str, heading: str, start: str) -> str:
-    """The first command with this start under a heading, in the text or after a prompt."""
-    command = re.search(rf"(?:`|\$ )({re.escape(start)}[^`\n]*)", section(page, heading))
-    require(command, f"{page} lacks `{start}` under '{heading}'")
-    return command[1]
 
 
 def commands_in(output: str, program: str) -> str:

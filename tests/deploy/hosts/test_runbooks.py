@@ -14,14 +14,13 @@ from tests.deploy.hosts.administrator import (
     commands_in,
     holding,
     install_package,
-    mentioned,
     on_host,
     paste,
-    printed,
     run,
 )
 from tests.deploy.hosts.machines import HOST_TOOLS, Network
 from tests.support.expect import PATIENCE, eventually
+from tests.support.manual import mentioned, printed
 from tests.support.product import LAST_RELEASE
 
 pytestmark = [pytest.mark.full, pytest.mark.needs(*HOST_TOOLS)]
@@ -175,7 +174,13 @@ def replace_host(network: Network, package: Path) -> None:
     assert paste(printed("deploy.md", "Stop and restart")) != 0
     assert invocation(HOSTS[0]) == before
 
-    assert paste(printed("membership.md", "Replace a node")) == 0
+    runbook = printed("membership.md", "Replace a node")
+    # A try that stops halfway can be repeated.
+    network.power_off(NEW_HOST)
+    assert paste(runbook) != 0
+    assert Path("cluster", NEW_HOST).is_dir()
+    network.boot(NEW_HOST)
+    assert paste(runbook) == 0
     expect_voters(LATER_HOSTS)
     for host in LATER_HOSTS:
         assert LOST_HOST not in on_host(host, f"cat {CONFIG}")

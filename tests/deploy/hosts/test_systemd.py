@@ -16,11 +16,11 @@ from tests.deploy.hosts.administrator import (
     holding,
     install_package,
     on_host,
-    printed,
     run,
 )
 from tests.deploy.hosts.machines import HOST_TOOLS, Network
 from tests.support.expect import eventually
+from tests.support.manual import printed
 from tests.support.product import under_test
 
 pytestmark = [pytest.mark.full, pytest.mark.needs(*HOST_TOOLS)]

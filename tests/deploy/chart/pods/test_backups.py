@@ -8,7 +8,7 @@ import pytest
 
 from tests.deploy.chart.control_plane import run, wait_for
 from tests.deploy.chart.pods.cluster import BACKUP, KEY, MARKS, PAGE
-from tests.deploy.hosts.administrator import printed, section
+from tests.support.manual import printed, section
 
 pytestmark = MARKS
 
@@ -38,8 +38,11 @@ def test_a_reinstall_keeps_the_locks_and_a_restore_from_the_timers_file_keeps_th
     cluster.shell(printed("kubernetes-reference.md", "Fetch a backup"))
 
     cluster.shell(printed(PAGE, "Restore"))
-    cluster.shell(printed(PAGE, "Restore", index=1))
-    cluster.settled(3)
+    *restore, last_upgrade = printed(PAGE, "Restore", index=1).splitlines()
+    cluster.shell("\n".join(restore))
+    restored = cluster.settled(3)
+    cluster.shell(last_upgrade)
+    assert cluster.settled(3) == restored
     with pytest.raises(lockstead.Error, match="restore"):
         cluster.client(late_key).acquire("jobs/kept")
     cluster.as_admin(f"lockstead hold-off end --confirm {cluster.ask('status')['cluster_id']}")

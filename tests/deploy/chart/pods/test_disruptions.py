@@ -9,7 +9,7 @@ from contextlib import suppress
 from tests.deploy.chart.control_plane import run, wait_for
 from tests.deploy.chart.pods.cluster import KEY, MARKS, PAGE, SHARED_HOSTS
 from tests.deploy.chart.pods.hosts import DOMAIN, is_ready
-from tests.deploy.hosts.administrator import printed
+from tests.support.manual import printed
 from tests.support.product import LAST_RELEASE, LastRelease, under_test
 
 pytestmark = MARKS

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 from tests.deploy.chart.control_plane import wait_for
 from tests.deploy.chart.pods.cluster import KEY, MARKS, PAGE, SHARED_HOSTS
-from tests.deploy.hosts.administrator import printed
+from tests.support.manual import printed
 
 pytestmark = MARKS
 

@@ -11,7 +11,7 @@ import pytest
 from tests.deploy.chart.control_plane import run, wait_for
 from tests.deploy.chart.pods.cluster import BACKUP, KEY, MARKS, PAGE
 from tests.deploy.chart.pods.hosts import DOMAIN
-from tests.deploy.hosts.administrator import mentioned
+from tests.support.manual import mentioned
 
 pytestmark = MARKS
 
