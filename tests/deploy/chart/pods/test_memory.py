@@ -10,8 +10,8 @@ from contextlib import closing
 from tests.deploy.chart.control_plane import wait_for
 from tests.deploy.chart.pods.cluster import KEY, MARKS, PAGE
 from tests.deploy.chart.pods.hosts import is_ready
-from tests.deploy.hosts.administrator import printed, section
 from tests.support.examples.blocks import BLOCK
+from tests.support.manual import printed, section
 
 pytestmark = MARKS
 
@@ -45,12 +45,17 @@ def take_large_locks(cluster, numbers):
         return set(pool.map(call, range(CALLERS))) - {None}
 
 
+def warnings(cluster):
+    return [warning["message"] for warning in cluster.ask("status").get("warnings", [])]
+
+
 def test_a_full_cluster_that_follows_the_recipe_refuses_locks_and_no_pod_is_killed(cluster):
     [recipe] = [block[3] for block in BLOCK.finditer(section(PAGE, "Memory and disk")) if block[2] == "yaml"]
     notes = cluster.install(KEY, f"--values={cluster.file('recipe.yaml', recipe.encode())}")
     founders = cluster.settled(3)
     assert "memory" in cluster.pods()[0]["spec"]["containers"][0]["resources"]["limits"]
     assert f"docs/{PAGE}#memory-and-disk" in notes
+    assert warnings(cluster) == []
 
     numbers = itertools.count()
     with cluster.holding():
@@ -71,6 +76,9 @@ def test_the_runbook_ends_a_crash_loop_and_deletes_no_pod_that_is_ready(cluster)
         ends = {it: pods[it]["status"].get("containerStatuses", [{}])[0].get("lastState", {}) for it in pods}
         return {it for it in pods if ends[it].get("terminated", {}).get("exitCode") == 137 and not is_ready(pods[it])}
 
+    def unscheduled():
+        return {ordinal for ordinal, pod in cluster.pods().items() if "nodeName" not in pod["spec"]}
+
     runbook = printed(PAGE, "Pods are OOM-killed")
     cluster.install(KEY)
     founders = cluster.settled(3)
@@ -82,9 +90,15 @@ def test_the_runbook_ends_a_crash_loop_and_deletes_no_pod_that_is_ready(cluster)
     cluster.helm("upgrade", "--no-hooks", SMALL_LIMIT)
     wait_for("all pods to be killed", lambda: killed() == {0, 1, 2})
     assert "OOMKilled" in {end.reason for end in cluster.node_exits()}
+    # The first try asks for more memory than a host has, so its rollout would never end.
+    cluster.shell(runbook.replace("2Gi", "1Pi").replace("kubectl rollout status", "true"))
+    wait_for("all pods to find no host", lambda: unscheduled() == {0, 1, 2})
     cluster.shell(runbook)
     assert cluster.settled(3) == founders
     cluster.client().renew("jobs/kept", token)
+    [warning] = warnings(cluster)
+    assert "the memory limit is 2048 MiB" in warning
+    assert "MALLOC" not in warning, "the image sets it"
 
     # A rollout stops at the first pod that crashes, so the other two stay ready.
     before = cluster.uids()
