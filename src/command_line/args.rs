@@ -59,10 +59,10 @@ pub(crate) enum Command {
     /// Acquire a lock and print its token.
     #[command(after_help = acquire::AFTER_HELP)]
     Acquire(acquire::AcquireArgs),
-    /// Release a lock, and all locks that were taken with it.
+    /// Release a lock, and all locks that were taken in the same request.
     #[command(after_help = release::AFTER_HELP)]
     Release(release::ReleaseArgs),
-    /// Renew a lock, and all locks that were taken with it.
+    /// Renew a lock, and all locks that were taken in the same request.
     #[command(after_help = renew::AFTER_HELP)]
     Renew(renew::RenewArgs),
     /// Show who holds a lock and who waits for it.
@@ -118,7 +118,7 @@ pub(crate) enum Command {
     /// Create, list, rotate and revoke API keys.
     #[command(subcommand, after_help = key::AFTER_HELP)]
     Key(key::KeyCommand),
-    /// Show your API key, what it allows, and the cluster's name if it has one.
+    /// Show the name and permissions of your API key, and the cluster's name if it has one.
     Whoami(whoami::WhoamiArgs),
     /// Save or inspect a backup. A backup contains no held locks. It contains the highest fencing token, the members,
     /// hashes of the API keys, pauses, sequence numbers and the records of scheduled jobs.
