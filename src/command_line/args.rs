@@ -100,13 +100,13 @@ pub(crate) enum Command {
     /// List, show, pause, reset and forget scheduled jobs. `exec --schedule` runs them.
     #[command(subcommand, after_help = job::AFTER_HELP)]
     Job(job::JobCommand),
-    /// Show the cluster as each endpoint sees it, and where they disagree.
+    /// Show each endpoint's view of the cluster, and where the views differ.
     #[command(after_help = status::AFTER_HELP)]
     Status(status::StatusArgs),
     /// Show, add, promote, demote, remove and move members, or make another node the leader.
     #[command(subcommand, after_help = member::after_help())]
     Member(member::MemberCommand),
-    /// End the hold-off early. That is the time after a restore in which no locks are granted.
+    /// End the hold-off early. The hold-off is the time after a restore in which no locks are granted.
     #[command(subcommand)]
     HoldOff(hold_off::HoldOffCommand),
     /// Show or finish a rolling upgrade.
@@ -131,7 +131,7 @@ pub(crate) enum Command {
     /// options as before, and let new nodes join.
     #[command(after_help = recover::AFTER_HELP)]
     Recover(recover::RecoverArgs),
-    /// Measure how many locks a cluster can grant, and how long each takes.
+    /// Measure how many locks a cluster grants per second, and the latency of a grant.
     #[command(after_help = bench::AFTER_HELP)]
     Bench(bench::BenchArgs),
     /// Print a completion script for a shell.

@@ -67,7 +67,8 @@ fn file_endpoints(program: &Command, usual_row: &str) -> String {
     }
     let mut text = String::new();
     for (help, commands) in commands_by_help {
-        writeln!(text, "\nSome commands ({}) accept more in `--endpoints`. {help}.", commands.join(", ")).unwrap();
+        writeln!(text, "\nSome commands ({}) also accept a directory in `--endpoints`. {help}.", commands.join(", "))
+            .unwrap();
     }
     text
 }

@@ -29,7 +29,7 @@ Exit codes:
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SequenceCommand {
-    /// List the locks that have a sequence number, with who got it and when.
+    /// List each lock's sequence number, and who acquired the lock with it.
     List(ListArgs),
     /// Forget a lock's sequence number, so that any number is accepted.
     #[command(after_help = RESET_EXIT_CODES)]

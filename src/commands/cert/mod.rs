@@ -40,7 +40,7 @@ pub(crate) enum CertCommand {
     /// Create certificates for new nodes, or for a node with new names. If `lockstead setup` wrote the directory, each
     /// new node also gets a configuration file.
     Add(CertArgs),
-    /// Reissue all certificates with new keys. The CA keeps its own key.
+    /// Reissue all certificates with new private keys. Only the CA's private key stays the same.
     Renew(DirArgs),
     /// Show all certificates, and when they expire.
     Show(DirArgs),

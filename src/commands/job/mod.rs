@@ -37,7 +37,7 @@ Exit codes:
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum JobCommand {
     /// List the jobs with their last success, last failure and next run. On a terminal, overdue and failed jobs come
-    /// first. On a pipe, times are in UTC.
+    /// first. If the output is piped, times are in UTC.
     List(ListArgs),
     /// Show one job. The exit code is 1 if there is no such job.
     Show(ShowArgs),

@@ -26,7 +26,7 @@ const EXPIRES_SOON: Duration = Duration::from_hours(14 * 24);
 pub(crate) enum KeyCommand {
     /// Create an API key for a program, and print it. It is shown only once.
     New(NewKeyArgs),
-    /// Create or rotate an API key with the secret in a file. Repeating it changes nothing.
+    /// Create or rotate an API key, reading its secret from a file. Repeating the command changes nothing.
     Apply(apply::ApplyKeyArgs),
     /// List the API keys.
     List(KeyListArgs),

@@ -55,8 +55,8 @@ enum NewerOperation<'a> {
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Send up to 256 acquires, renewals, releases or cancels in one request. The acquires can't wait for a \
                  lock. Each operation has its own response. A batch is not a transaction, and its operations may run \
-                 in any order. The one exception is that a release or cancel runs before any acquire or renewal of \
-                 the same grant that follows it in the batch.";
+                 in any order. There is one exception: if the batch lists a release or cancel before an acquire or \
+                 renewal of the same grant, they run in that order.";
     routes
         .add(Need::Key, Method::POST, BATCH_PATH, about, post(batch::<N>))
         .takes::<BatchBody>(&json!({"operations": [

@@ -61,7 +61,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     routes
         .add(Need::Key, Method::GET, TOP_PATH, about, get(move |shared, by, request| top::<N>(permits, shared, by, request)))
         .takes_parameter("query", "prefix", "Only names that begin with this.", &json!({"type": "string"}))
-        .takes_parameter("query", "window_ms", "How far to look back. Up to a minute more may be counted.", &window_ms)
+        .takes_parameter("query", "window_ms", "How far to look back. The figures may cover a minute more.", &window_ms)
         .takes_parameter("query", "limit", "How many top names to return for each of the four figures.", &limit)
         .responds::<TopAnswer>(&json!({
             "since": "2026-11-29T03:00:01.007Z", "approximate": false, "locks": [row("orders/17")], "prefixes": [row("orders/")],

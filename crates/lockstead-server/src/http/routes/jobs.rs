@@ -32,7 +32,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         (
             RESET_JOB_PATH,
             JobAction::Reset,
-            "Clear a job's `done_period`, so that a period that has succeeded can run again.",
+            "Clear a job's `done_period`, so that the job can run again in a period in which it has succeeded.",
         ),
         (FORGET_JOB_PATH, JobAction::Forget, "Delete the record of a job. The job's next run creates a new record."),
     ] {

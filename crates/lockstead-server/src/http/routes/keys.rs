@@ -54,7 +54,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes::<NewKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "allow": ["acquire:billing/*"]}))
         .responds::<KeyAnswer>(&key)
         .fails_with(&[ErrorCode::KeyExists, ErrorCode::LimitExceeded]);
-    let about = "Give an API key a new secret. The old one can go on working for a while.";
+    let about = "Give an API key a new secret. The old secret still works for `overlap_ms`.";
     routes
         .add(Need::Admin, Method::POST, ROTATE_KEY_PATH, about, post(change::<N, RotateKeyBody>))
         .takes::<RotateKeyBody>(&json!({"key": "billing-worker", "sha256": sha256, "overlap_ms": 86_400_000}))

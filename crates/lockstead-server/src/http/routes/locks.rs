@@ -72,7 +72,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
             ErrorCode::Overloaded,
         ]);
     routes
-        .add(Need::Key, Method::POST, RENEW_PATH, "Renew a lock, by its token or by its owner.", post(renew::<N>))
+        .add(Need::Key, Method::POST, RENEW_PATH, "Renew a lock. Give its token or its owner.", post(renew::<N>))
         .takes::<RenewBody>(&json!({"name": "jobs/nightly", "token": EXAMPLE_TOKEN, "ttl_ms": 30_000}))
         .responds::<RenewAnswer>(
             &json!({"name": "jobs/nightly", "fence": 42, "ttl_ms": 30_000, "expires_in_ms": 29_999}),

@@ -41,7 +41,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     routes
         .add(Need::Key, Method::GET, WATCH_PATH, about, get(watch::<N>))
         .takes_parameter("query", "name", "The lock. Give either this or `prefix`.", &name)
-        .takes_parameter("query", "prefix", "All locks whose names begin with this. It may be empty.", &text)
+        .takes_parameter("query", "prefix", "All locks whose names begin with this. The prefix may be empty.", &text)
         .takes_parameter(
             "query",
             "renewals",
@@ -57,7 +57,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     routes
         .add(Need::Key, Method::GET, HISTORY_PATH, "Say who held a lock, and how each hold ended.", get(history::<N>))
         .takes_parameter("query", "name", "The lock. Give either this or `prefix`.", &name)
-        .takes_parameter("query", "prefix", "All locks whose names begin with this. It may be empty.", &text)
+        .takes_parameter("query", "prefix", "All locks whose names begin with this. The prefix may be empty.", &text)
         .takes_parameter("query", "since", "Only holds that ended at or after this time, in RFC 3339.", &text)
         .takes_parameter("query", "after", "To get the next, older page, pass the previous response's `next`.", &text)
         .takes_parameter("query", "limit", "The maximum number of entries per page.", &limit)
