@@ -98,7 +98,8 @@ leaderPriorities: []
 extraArgs: []
 
 # No CPU limit, because a throttled leader delays every renewal.
-# This memory is enough for 39,000 held locks. A node warns of its memory only if you set limits.memory.
+# This memory suits a light load: see docs/kubernetes.md#memory-and-disk. A node warns of its memory only if you set
+# limits.memory.
 resources:
   requests:
     cpu: 100m

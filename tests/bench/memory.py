@@ -35,6 +35,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         help="the number of locks, and the bytes of each one's labels [default: %(default)s]",
     )
     parser.add_argument("--seconds", type=positive, default=20, help="between two kills [default: %(default)s]")
+    parser.add_argument("--workers", type=positive, default=4, help="threads of each node [default: %(default)s]")
     parser.add_argument("--default-malloc", action="store_true", help="leave out the setting of the image and the unit")
 
 
@@ -113,6 +114,7 @@ def measure(cluster: Cluster, locks: int, label_bytes: int, seconds: int) -> lis
 def run(options: argparse.Namespace, work: Path) -> None:
     def prepare(node: Node) -> None:
         node.variables = {} if options.default_malloc else ALLOCATOR
+        node.options += [f"--workers={options.workers}"]
 
     rows = {}
     for locks, label_bytes in options.cases:

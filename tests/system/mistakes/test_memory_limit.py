@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.cgroups import ON_CGROUP_V1, after, cgroup_subtree
 from tests.support.cluster import Cluster
+from tests.support.manual import section
+from tests.support.product import under_test
 from tests.support.tools import AS_ROOT
 
 pytestmark = [pytest.mark.needs(AS_ROOT), ON_CGROUP_V1]
@@ -15,7 +17,7 @@ MIB = 1 << 20
 
 
 @contextmanager
-def limited_node(program, folder, limit_bytes):
+def limited_node(program, folder, limit_bytes, options=()):
     """Gives the node, and the file with its limit."""
     with cgroup_subtree() as subtree:
         memory = subtree.folders["memory"]
@@ -24,6 +26,7 @@ def limited_node(program, folder, limit_bytes):
 
         def join_cgroup(node):
             node.under = after([f"echo 0 >'{memory}/cgroup.procs'"])
+            node.options += options
 
         with Cluster(1, program, folder / "cluster", prepare=join_cgroup) as cluster:
             yield cluster.nodes[0], limit
@@ -46,6 +49,36 @@ def test_the_values_that_a_node_names_end_its_warning(program, tmp_path):
         node.until_ready()
         assert "memory limit" not in node.log.read_text()
         assert warnings_of_status(node) == []
+
+
+def test_a_node_names_the_setting_of_the_allocator_only_if_it_lacks_it(program, tmp_path):
+    with limited_node(program, tmp_path, 512 * MIB) as (node, _):
+        [warning] = warnings_of_status(node)
+        setting = re.search(r"Also set (\w+)=(\d+)", warning)
+        assert setting, warning
+
+        node.shut_down()
+        node.variables = dict([setting.groups()])
+        node.start()
+        node.until_ready()
+        [warning] = warnings_of_status(node)
+        assert setting[1] not in warning
+
+    name, value = setting.groups()
+    deploy = under_test().tree / "deploy"
+    assert f"\nENV {name}={value}\n" in (deploy / "Containerfile").read_text()
+    assert f"\nEnvironment={name}={value}\n" in (deploy / "lockstead.service").read_text()
+
+
+def test_the_recipe_of_the_chart_fits_on_a_host_with_many_cores(program, tmp_path):
+    recipe = section("kubernetes.md", "Memory and disk")
+    limit_mib = int(re.search(r"limits: {memory: (\d+)Mi}", recipe)[1])
+    options = re.search(r"extraArgs: \[(.*)\]", recipe)[1].split(", ")
+    with limited_node(program, tmp_path, limit_mib * MIB, [*options, "--workers=4"]) as (node, limit):
+        assert warnings_of_status(node) == []
+        limit.write_text(str(256 * MIB))
+        [warning] = warnings_of_status(node)
+        assert "can need 272 MiB without its locks" in warning
 
 
 def test_a_node_says_that_no_values_fit_until_its_limit_is_raised(program, tmp_path):

@@ -5,25 +5,40 @@
 //! The constants are upper bounds on the peaks that `python3 -m tests.bench memory` measures, restarts included. They are
 //! the formula of docs/cluster-reference.md#memory.
 
+use std::env;
+
 use lockstead_core::Limits;
+use tokio::runtime::Handle;
 
 use super::memory;
 
 const MIB: u64 = 1 << 20;
 /// The caches and buffers, which a busy node fills however few locks it holds. The history is not among them.
-const BASE_BYTES: u64 = 184 * MIB;
+const BASE_BYTES: u64 = 160 * MIB;
+/// What the allocator keeps for each worker thread.
+const BYTES_PER_WORKER: u64 = 24 * MIB;
 /// A lock's place in the table and in its indexes.
 const BYTES_PER_LOCK: u64 = 1_000;
 /// The memory for each byte that counts towards `--bytes-max`. It is above 1, because one thread replays the log
 /// at a start, and the allocator doesn't lend that thread's memory to the threads that replace those locks.
-const BYTES_PER_BYTE: u64 = 2;
+const BYTES_PER_BYTE: u64 = 3;
 /// The size of a lock with the labels that clients send by default. Such locks reach both suggested limits together.
 const USUAL_LOCK_BYTES: u64 = 250;
+/// The constants hold only if glibc returns large buffers when they are freed. The image and the unit set this variable.
+const ALLOCATOR_VARIABLE: &str = "MALLOC_MMAP_THRESHOLD_";
 
 /// Says so if a node that reaches these limits may not fit the memory limit of this process, and what to do about it.
+/// It counts the worker threads of the runtime on which it is called.
 #[must_use]
 pub fn memory_warning(limits: &Limits, history_bytes: u64) -> Option<String> {
-    warning(memory::limit()?, Size { locks: limits.locks_max, bytes: limits.bytes_max }, history_bytes)
+    let size = Size { locks: limits.locks_max, bytes: limits.bytes_max };
+    let workers = Handle::try_current().map_or(1, |runtime| runtime.metrics().num_workers() as u64);
+    let warning = warning(memory::limit()?, size, history_bytes, workers)?;
+    let allocator = match env::var_os(ALLOCATOR_VARIABLE) {
+        Some(_) => String::new(),
+        None => format!(" Also set {ALLOCATOR_VARIABLE}=131072, or a busy node can take more than twice as much."),
+    };
+    Some(format!("{warning}{allocator} See \"Out of memory\" in the runbooks"))
 }
 
 /// Values of `--locks-max` and `--bytes-max`.
@@ -55,8 +70,8 @@ fn round_down(number: u64, step: u64) -> Option<u64> {
     (number >= step).then_some(number - number % step)
 }
 
-fn warning(limit_bytes: u64, size: Size, history_bytes: u64) -> Option<String> {
-    let base_bytes = BASE_BYTES.saturating_add(history_bytes);
+fn warning(limit_bytes: u64, size: Size, history_bytes: u64, workers: u64) -> Option<String> {
+    let base_bytes = (BASE_BYTES + workers * BYTES_PER_WORKER).saturating_add(history_bytes);
     let needed_bytes = base_bytes.saturating_add(size.memory_bytes());
     if needed_bytes <= limit_bytes {
         return None;
@@ -72,7 +87,7 @@ fn warning(limit_bytes: u64, size: Size, history_bytes: u64) -> Option<String> {
     };
     Some(format!(
         "the memory limit is {} MiB, but the locks that --locks-max and --bytes-max allow can take a node to {} MiB. \
-         {advice}. See \"Out of memory\" in the runbooks",
+         {advice}.",
         limit_bytes / MIB,
         needed_bytes.div_ceil(MIB),
     ))
@@ -89,30 +104,31 @@ mod tests {
     const HISTORY_BYTES: u64 = 16 * MIB;
 
     fn check(limit_mib: u64, size: Size, expected: &str) {
-        let said = warning(limit_mib * MIB, size, HISTORY_BYTES).unwrap_or_else(|| "nothing".to_owned());
+        let said = warning(limit_mib * MIB, size, HISTORY_BYTES, 1).unwrap_or_else(|| "nothing".to_owned());
         assert!(said.contains(expected), "{said}");
     }
 
     #[test]
     fn the_warning_names_the_need_and_values_that_fit() {
         check(256, DEFAULTS, "the memory limit is 256 MiB, but");
-        check(256, DEFAULTS, "can take a node to 3202 MiB");
-        check(256, DEFAULTS, "--locks-max=39000 --bytes-max=9800000.");
-        check(3_201, DEFAULTS, "--locks-max=1000000 --bytes-max=1073300000.");
-        check(3_202, DEFAULTS, "nothing");
+        check(256, DEFAULTS, "can take a node to 4226 MiB");
+        check(256, DEFAULTS, "--locks-max=33000 --bytes-max=8500000.");
+        check(4_225, DEFAULTS, "--locks-max=1000000 --bytes-max=1073500000.");
+        check(4_226, DEFAULTS, "nothing");
     }
 
     #[test]
     fn a_limit_that_is_low_already_stays_and_leaves_more_to_the_other() {
-        check(256, Size { locks: 500, ..DEFAULTS }, "--locks-max=500 --bytes-max=29100000.");
+        check(256, Size { locks: 500, ..DEFAULTS }, "--locks-max=500 --bytes-max=19400000.");
         check(256, Size { bytes: 4_096, ..DEFAULTS }, "--locks-max=58000 --bytes-max=4096.");
     }
 
     #[test]
-    fn no_values_fit_beside_a_base_or_a_history_that_takes_all() {
+    fn no_values_fit_if_the_base_the_history_or_the_workers_take_all() {
         check(201, DEFAULTS, "No values of these options fit");
         check(128, Size { locks: 1, bytes: 4_096 }, "can need 200 MiB without its locks");
-        assert!(warning(512 * MIB, DEFAULTS, 400 * MIB).unwrap().contains("can need 584 MiB without its locks"));
+        assert!(warning(512 * MIB, DEFAULTS, 400 * MIB, 1).unwrap().contains("can need 584 MiB without its locks"));
+        assert!(warning(256 * MIB, DEFAULTS, HISTORY_BYTES, 4).unwrap().contains("can need 272 MiB without its locks"));
     }
 
     /// Numbers of every order of magnitude.
