@@ -28,8 +28,8 @@ pub(crate) struct SetupArgs {
     /// cluster.
     dir: PathBuf,
     /// One host's names and IP addresses. Separate them by commas, and repeat the option for each host. Nodes and
-    /// clients connect to the first name or address in the list. A node listens on IPv6 only if its list includes an
-    /// IPv6 address.
+    /// clients connect to the first name or address in the list. Unless that is a loopback address, the node listens on
+    /// all IPv4 addresses of its host, and also on IPv6 if the list includes an IPv6 address.
     #[arg(long = "node", value_name = "NAME,…", required = true, value_parser = parse_names)]
     nodes: Vec<Names>,
 }

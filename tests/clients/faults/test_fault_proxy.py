@@ -2,7 +2,7 @@
 
 No node fails and no client dies. So the oracle takes as a finding: two holders, a lost lock, an error, a call that
 overruns its time or stalls at a free lock, and an orphan, which is a hold that expires. It only counts the orphans that
-docs/guarantees.md allows. A seed fixes the calls and faults, but not their timing.
+docs/lock-reference.md allows. A seed fixes the calls and faults, but not their timing.
 """
 
 import itertools

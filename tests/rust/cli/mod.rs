@@ -1,6 +1,7 @@
 //! The command line, as scripts and people use it.
 //!
-//! A test with `#[cfg(not(posix_form))]` needs what only the Linux form of `exec` does: see "On macOS" in docs/exec.md.
+//! A test with `#[cfg(not(posix_form))]` needs what only the Linux form of `exec` does: see "On macOS" in
+//! docs/exec-reference.md.
 
 #![cfg_attr(posix_form, expect(dead_code, unused_imports, reason = "only tests of the Linux form need these"))]
 

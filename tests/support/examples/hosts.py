@@ -99,8 +99,8 @@ def needs_redis(example: Example) -> bool:
 
 
 def is_endless(example: Example) -> bool:
-    """Whether it is a service that starts its job again and again."""
-    return bool(re.search(r"--repeat\b|\bscheduler\.start\(|\bscheduleOnce\(", example.bare_code))
+    """Whether it is a service, which starts its job again and again or runs until a signal."""
+    return bool(re.search(r"--repeat\b|\bscheduler\.start\(|\bscheduleOnce\(|<-ctx\.Done\(", example.bare_code))
 
 
 def localised(example: Example, cluster: Cluster, folder: Path) -> str:

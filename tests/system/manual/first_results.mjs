@@ -9,6 +9,10 @@ const EXPECTED = {
   mutex: "docs/kinds-of-locks.html#mutex",
   "read write lock": "docs/kinds-of-locks.html#read-write-lock",
   "quick start": "README.html#quick-start",
+  "getting started": "docs/tutorial.html#getting-started-run-a-cluster",
+  "high availability":
+    "docs/faq.html#how-many-nodes-do-i-need-for-high-availability",
+  rwlock: "docs/kinds-of-locks.html#read-write-lock",
   troubleshooting: "docs/operations.html#troubleshooting",
 };
 
