@@ -36,11 +36,14 @@ pub(super) async fn put_all_back(world: &Rc<World>, workload: Workload) -> Workl
         let judge = world.judge.lock();
         (judge.term(), judge.members().clone())
     };
+    // Left to chance, a second history is so rare that 200 seeds can miss it.
+    let aims_at_fork = world.dice.percent(60);
+    let gap_ms = |max| if aims_at_fork { max } else { world.dice.magnitude(1..=max) };
     let mut copies = Vec::new();
     for machine in world.dice.shuffled(voters.clone()) {
         let disk = world.machine(machine).disk.copy();
         copies.push(DiskCopy { machine, disk, committed: world.judge.lock().committed() });
-        sleep_ms(world.dice.magnitude(1..=COPY_GAP_MS_MAX)).await;
+        sleep_ms(gap_ms(COPY_GAP_MS_MAX)).await;
     }
     // After an election between the copies, two histories may have the same log ids. No node can tell those apart.
     let has_one_term = copies.iter().all(|copy| copy.disk.durable().vote_term == term);
@@ -56,7 +59,9 @@ pub(super) async fn put_all_back(world: &Rc<World>, workload: Workload) -> Workl
         allow_exit(world, *machine, true);
     }
     world.judge.lock().expect_revert(term);
-    let ((), workload) = join(boot(world, &voters), start_clients(world, voters.len())).await;
+    let oldest_first = copies.iter().map(|copy| copy.machine).collect();
+    let order = if aims_at_fork { oldest_first } else { world.dice.shuffled(oldest_first) };
+    let ((), workload) = join(boot(world, order, gap_ms), start_clients(world, voters.len())).await;
     within(GRANT_MS, "each node has stopped or follows", until(|| voters.iter().all(|it| has_settled(world, *it))))
         .await;
     count(Rare::Revert);
@@ -68,11 +73,11 @@ fn allow_exit(world: &World, machine: usize, may_exit: bool) {
     world.machine(machine).node.as_mut().expect("a voter has a node").is_leaving = may_exit;
 }
 
-async fn boot(world: &World, machines: &[usize]) {
-    for machine in world.dice.shuffled(machines.to_vec()) {
+async fn boot(world: &World, machines: Vec<usize>, gap_ms: impl Fn(u64) -> u64) {
+    for machine in machines {
         say(&format!("boots m{machine}"));
         world.start(machine);
-        sleep_ms(world.dice.magnitude(1..=BOOT_GAP_MS_MAX)).await;
+        sleep_ms(gap_ms(BOOT_GAP_MS_MAX)).await;
     }
 }
 
