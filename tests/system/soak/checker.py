@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,6 +13,8 @@ from tests.support.cluster import Cluster
 from tests.support.expect import Unexpected
 
 CHECK_SECONDS_MAX = 400
+# An exit code of lockstead-chaos.
+VIOLATION = 1
 # Each kind of work, and the operation and outcome in the summary that show it.
 KINDS = {
     "exclusive locks": ("acquire (try)", "granted"),
@@ -24,6 +27,16 @@ KINDS = {
 }
 
 
+def add_fault(history: Path, end_seconds: float) -> None:
+    """Tells the checker that a node may have been cut off, and so have kept its waiters from the leader.
+
+    The history's clock starts at an unknown moment after its process. So the fault counts from the start of the history.
+    """
+    fault = {"kind": "soak", "target": "node 3", "begin_us": 0, "end_us": int(end_seconds * 1e6), "took_effect": True}
+    with history.open("a") as records:
+        print(json.dumps({"record": "fault", **fault}), file=records)
+
+
 class Checker:
     """The files of a window go to `folder`, and replace those of the window before."""
 
@@ -33,23 +46,28 @@ class Checker:
 
     @contextmanager
     def clients(self, cluster: Cluster, seconds: int) -> Iterator[None]:
-        """They work beside the block. Its end waits for them, and for the verdict on their history."""
+        """They work beside the block, which is the fault. Its end waits for them, and for the verdict on their history."""
         words = ["--endpoints", cluster.endpoints, "--certs", cluster.certificates.ca.parent, "--out", self.folder]
-        with self.judging("chaos.log", "run", *words, "--runners=3", f"--seconds={seconds}"):
+        begun = time.monotonic()
+        # The run's own verdict doesn't count, because it doesn't know of the fault.
+        with self.judging("chaos.log", "run", *words, "--runners=3", f"--seconds={seconds}", also_allowed=VIOLATION):
             yield
+            repaired_after = time.monotonic() - begun
+        add_fault(self.folder / "history.jsonl", repaired_after)
+        self.check(self.folder / "history.jsonl")
 
     def check(self, history: Path) -> None:
         with self.judging("check.log", "check", history):
             pass
 
     @contextmanager
-    def judging(self, log_name: str, *words: str | Path) -> Iterator[None]:
+    def judging(self, log_name: str, *words: str | Path, also_allowed: int = 0) -> Iterator[None]:
         log = self.folder / log_name
         with log.open("wb") as output:
             process = subprocess.Popen([self.program, *words, self.noise], stdout=output, stderr=output)
         try:
             yield
-            if code := process.wait(CHECK_SECONDS_MAX):
+            if (code := process.wait(CHECK_SECONDS_MAX)) not in (0, also_allowed):
                 raise Unexpected(f"lockstead-chaos has exited with {code}:\n{log.read_text()}")
         finally:
             process.kill()
