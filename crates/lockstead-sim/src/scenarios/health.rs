@@ -1,6 +1,9 @@
 //! Nodes that still answer heartbeats, but can't do their work.
 
 use super::*;
+use crate::faults::links;
+use crate::script::{GRANT_MS, patience_ms};
+use crate::workload::{LARGE_LABELS, padded};
 
 /// Waits until a node shows only this member as not healthy, and no room for a failure. Returns the message.
 async fn until_unhealthy(stage: &Stage, at: usize, member: usize, reason: &str) -> String {
@@ -32,6 +35,25 @@ fn a_leader_that_nobody_can_call_gives_way_and_is_no_spare() {
         assert!(!stage.is_ready(old));
         stage.heal(blocked);
         until_all_healthy(&stage).await;
+    });
+}
+
+#[test]
+fn a_leader_that_stops_committing_just_after_a_stall_of_all_disks_gives_way_within_its_patience() {
+    play(Plan::plain(3), async |stage| {
+        let (old, others) = stage.leader_and_followers::<2>();
+        assert!(patience_ms(&stage.world) < 100);
+        let slow = stage.slow_syncs(&stage.voters(), 2_500);
+        for name in ["a", "b", "c"] {
+            stage.take(old, name, LONG_TTL_MS).await;
+        }
+        stage.heal(slow);
+        let _narrow =
+            stage.damage(|damage, world| damage.change(world, links(&[old], &others), |link| &mut link.narrows, 1));
+        let mut large = stage.wish("large", LONG_TTL_MS, 0);
+        large.acquire = padded(large.acquire, LARGE_LABELS);
+        assert!(stage.ask(Call::to(old, 1_000), &large).await.is_err());
+        stage.take_through(&others, "d", LONG_TTL_MS, GRANT_MS + patience_ms(&stage.world)).await;
     });
 }
 

@@ -53,12 +53,8 @@ impl Stage {
         self.world.judge.lock().term()
     }
 
-    /// Calls a method of a replica that doesn't wait, on that replica's clock.
     pub(super) fn look<T>(&self, at: usize, show: impl FnOnce(&Replica) -> T) -> Option<T> {
-        let machine = self.world.machine(at);
-        let process = machine.process.as_ref()?;
-        let _own_clock = process.runtime().enter();
-        process.replica().map(|replica| show(replica))
+        self.world.look(at, show)
     }
 
     pub(super) fn is_ready(&self, at: usize) -> bool {

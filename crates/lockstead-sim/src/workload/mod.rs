@@ -14,12 +14,12 @@ mod wish;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use lockstead_core::{Caller, LockKey, LockName, Metadata, Op, RequestId, Ttl};
+use lockstead_core::{Caller, LockKey, LockName, Op, RequestId, Ttl};
 use tokio::task::JoinSet;
 
 pub(crate) use self::client::{Call, Client};
 pub(crate) use self::holder::{at_least_ms, break_of};
-pub(crate) use self::wish::{DELAY_MS_MAX, TTL_MS_MAX, owner_of, plain_acquire};
+pub(crate) use self::wish::{DELAY_MS_MAX, LARGE_LABELS, TTL_MS_MAX, owner_of, padded, plain_acquire};
 #[cfg(test)]
 pub(crate) use self::{client::Undecided, wish::Wish};
 use crate::judge::Serial;
@@ -136,20 +136,17 @@ impl Workload {
     /// Asks a machine once for a lock whose entry is too large for a narrow link.
     pub(crate) async fn send_large(&self, number: Option<usize>) {
         if let Some(number) = number {
-            self.try_lock(number, 8).await;
+            self.try_lock(number, LARGE_LABELS).await;
         }
     }
 
-    /// Asks for a new lock with so many further labels of 200 bytes. Returns whether the request was decided.
+    /// Asks for a new lock with so many further labels. Returns whether the request was decided.
     async fn try_lock(&self, number: usize, labels: usize) -> bool {
         let client = &self.prober;
         let acquire =
             plain_acquire(lock(&format!("{LOCK_PREFIX}probe-{}", now())), 500 + 8 * client.world.plan.latency_ms);
         let wish = client.register(acquire, (Caller::Trusted, None), Vec::new());
-        let mut acquire = wish.acquire;
-        let own = acquire.metadata.labels().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let padding = (0..labels).map(|key| (format!("padding-{key}"), "x".repeat(200)));
-        acquire.metadata = Metadata::parse(own.chain(padding).collect()).expect("a few short labels");
+        let acquire = padded(wish.acquire, labels);
         let call = Call::to(number, 700.max(client.world.plan.prompt_ms().min(3_000)));
         client.send(call, Some(wish.serial), &wish.by, Op::Acquire(acquire)).await.is_ok()
     }

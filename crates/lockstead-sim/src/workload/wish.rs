@@ -2,7 +2,7 @@
 
 use lockstead_core::jobs::{Due, Schedule};
 use lockstead_core::name::{CronExpression, ZoneName};
-use lockstead_core::{Acquire, Caller, Extent, Fence, KeyName, LockKey, Mode, OwnerName, Share, WallTime};
+use lockstead_core::{Acquire, Caller, Extent, Fence, KeyName, LockKey, Metadata, Mode, OwnerName, Share, WallTime};
 
 use super::client::Client;
 use super::notes::is_noted;
@@ -13,6 +13,8 @@ use crate::world::EPOCH_MS;
 
 pub(crate) const TTL_MS_MAX: u64 = 4_000;
 pub(crate) const DELAY_MS_MAX: u64 = 800;
+/// With so many labels of [`padded`], an entry is too large for a narrow link.
+pub(crate) const LARGE_LABELS: usize = 8;
 const WAIT_MS_MAX: u64 = 12_000;
 const PERIOD_MS: u64 = 700;
 pub(super) const JOBS: [&str; 2] = ["job/a", "job/b"];
@@ -26,6 +28,14 @@ pub(crate) struct Wish {
     pub(super) has_late_copy: bool,
     /// A hold whose release may still arrive, so that the client must not count on it.
     pub(super) released: Option<Fence>,
+}
+
+/// Adds so many labels of 200 bytes.
+pub(crate) fn padded(mut acquire: Acquire, labels: usize) -> Acquire {
+    let own = acquire.metadata.labels().into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let padding = (0..labels).map(|key| (format!("padding-{key}"), "x".repeat(200)));
+    acquire.metadata = Metadata::parse(own.chain(padding).collect()).expect("a few short labels");
+    acquire
 }
 
 /// An acquire of one exclusive lock without a wait. [`Client::register`] gives it its request id and its label.

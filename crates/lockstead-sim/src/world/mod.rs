@@ -167,6 +167,14 @@ impl World {
         self.machine(number).process.as_ref()?.replica().cloned()
     }
 
+    /// Calls a method of a replica that doesn't wait, on that replica's clock.
+    pub(crate) fn look<T>(&self, number: usize, show: impl FnOnce(&Replica) -> T) -> Option<T> {
+        let machine = self.machine(number);
+        let process = machine.process.as_ref()?;
+        let _own_clock = process.runtime().enter();
+        process.replica().map(|replica| show(replica))
+    }
+
     /// The machines that have a node, whether it runs or not.
     pub(crate) fn in_use(&self) -> Vec<usize> {
         self.numbers().filter(|number| self.machine(*number).node.is_some()).collect()
