@@ -37,6 +37,14 @@ def add_fault(history: Path, end_seconds: float) -> None:
         print(json.dumps({"record": "fault", **fault}), file=records)
 
 
+def expect_sound(summary: dict[str, object]) -> None:
+    """Checks the parts of a run's verdict that its history doesn't hold."""
+    if not summary["recovered"]:
+        raise Unexpected("a node did not serve again after the fault")
+    if summary["broken"]:
+        raise Unexpected(f"a node has broken a rule: {summary['broken']}")
+
+
 class Checker:
     """The files of a window go to `folder`, and replace those of the window before."""
 
@@ -49,10 +57,11 @@ class Checker:
         """They work beside the block, which is the fault. Its end waits for them, and for the verdict on their history."""
         words = ["--endpoints", cluster.endpoints, "--certs", cluster.certificates.ca.parent, "--out", self.folder]
         begun = time.monotonic()
-        # The run's own verdict doesn't count, because it doesn't know of the fault.
+        # The run's own verdict on the history doesn't count, because it doesn't know of the fault.
         with self.judging("chaos.log", "run", *words, "--runners=3", f"--seconds={seconds}", also_allowed=VIOLATION):
             yield
             repaired_after = time.monotonic() - begun
+        expect_sound(json.loads((self.folder / "summary.json").read_text()))
         add_fault(self.folder / "history.jsonl", repaired_after)
         self.check(self.folder / "history.jsonl")
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.expect import Unexpected
 from tests.support.product import under_test
-from tests.system.soak.checker import Checker, add_fault
+from tests.system.soak.checker import Checker, add_fault, expect_sound
 
 HEADER = {"format": 1, "seed": 1, "nodes": 3, "tick_ms": 250}
 WAIT_FOR_A_FREE_LOCK = {
@@ -51,3 +51,13 @@ def test_a_waiter_must_get_a_free_lock_after_the_repair(history, checker):
     add_fault(history, end_seconds=4)
     with pytest.raises(Unexpected, match="blocked by nobody"):
         checker.check(history)
+
+
+@pytest.mark.parametrize(
+    ("finding", "message"), [({"recovered": False}, "did not serve again"), ({"broken": ["a panic"]}, "a panic")]
+)
+def test_the_fault_excuses_nothing_that_the_history_lacks(finding, message):
+    sound = {"recovered": True, "broken": []}
+    expect_sound(sound)
+    with pytest.raises(Unexpected, match=message):
+        expect_sound(sound | finding)
