@@ -78,7 +78,7 @@ def test_the_recipe_of_the_chart_fits_on_a_host_with_many_cores(program, tmp_pat
         assert warnings_of_status(node) == []
         limit.write_text(str(256 * MIB))
         [warning] = warnings_of_status(node)
-        assert "can need 272 MiB without its locks" in warning
+        assert "can need 368 MiB without its locks" in warning
 
 
 def test_a_node_says_that_no_values_fit_until_its_limit_is_raised(program, tmp_path):

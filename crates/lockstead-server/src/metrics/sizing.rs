@@ -13,8 +13,9 @@ use tokio::runtime::Handle;
 use super::memory;
 
 const MIB: u64 = 1 << 20;
-/// The caches and buffers, which a busy node fills however few locks it holds. The history is not among them.
-const BASE_BYTES: u64 = 160 * MIB;
+/// The caches and buffers, which a busy node fills however few locks it holds, and the freed memory that the allocator keeps.
+/// The history is not among them. Measure it on an idle machine: a node that is short of CPU time stays far below it.
+const BASE_BYTES: u64 = 256 * MIB;
 /// What the allocator keeps for each worker thread.
 const BYTES_PER_WORKER: u64 = 24 * MIB;
 /// A lock's place in the table and in its indexes.
@@ -36,7 +37,7 @@ pub fn memory_warning(limits: &Limits, history_bytes: u64) -> Option<String> {
     let warning = warning(memory::limit()?, size, history_bytes, workers)?;
     let allocator = match env::var_os(ALLOCATOR_VARIABLE) {
         Some(_) => String::new(),
-        None => format!(" Also set {ALLOCATOR_VARIABLE}=131072, or a busy node can take more than twice as much."),
+        None => format!(" Also set {ALLOCATOR_VARIABLE}=131072, or a busy node can take far more."),
     };
     Some(format!("{warning}{allocator} See \"Out of memory\" in the runbooks"))
 }
@@ -110,25 +111,35 @@ mod tests {
 
     #[test]
     fn the_warning_names_the_need_and_values_that_fit() {
-        check(256, DEFAULTS, "the memory limit is 256 MiB, but");
-        check(256, DEFAULTS, "can take a node to 4226 MiB");
-        check(256, DEFAULTS, "--locks-max=33000 --bytes-max=8500000.");
-        check(4_225, DEFAULTS, "--locks-max=1000000 --bytes-max=1073500000.");
-        check(4_226, DEFAULTS, "nothing");
+        check(512, DEFAULTS, "the memory limit is 512 MiB, but");
+        check(512, DEFAULTS, "can take a node to 4322 MiB");
+        check(512, DEFAULTS, "--locks-max=129000 --bytes-max=32400000.");
+        check(4_321, DEFAULTS, "--locks-max=1000000 --bytes-max=1073500000.");
+        check(4_322, DEFAULTS, "nothing");
     }
 
     #[test]
     fn a_limit_that_is_low_already_stays_and_leaves_more_to_the_other() {
-        check(256, Size { locks: 500, ..DEFAULTS }, "--locks-max=500 --bytes-max=19400000.");
-        check(256, Size { bytes: 4_096, ..DEFAULTS }, "--locks-max=58000 --bytes-max=4096.");
+        check(512, Size { locks: 500, ..DEFAULTS }, "--locks-max=500 --bytes-max=75300000.");
+        check(512, Size { bytes: 4_096, ..DEFAULTS }, "--locks-max=226000 --bytes-max=4096.");
     }
 
     #[test]
     fn no_values_fit_if_the_base_the_history_or_the_workers_take_all() {
-        check(201, DEFAULTS, "No values of these options fit");
-        check(128, Size { locks: 1, bytes: 4_096 }, "can need 200 MiB without its locks");
-        assert!(warning(512 * MIB, DEFAULTS, 400 * MIB, 1).unwrap().contains("can need 584 MiB without its locks"));
-        assert!(warning(256 * MIB, DEFAULTS, HISTORY_BYTES, 4).unwrap().contains("can need 272 MiB without its locks"));
+        check(297, DEFAULTS, "No values of these options fit");
+        check(128, Size { locks: 1, bytes: 4_096 }, "can need 296 MiB without its locks");
+        assert!(warning(512 * MIB, DEFAULTS, 400 * MIB, 1).unwrap().contains("can need 680 MiB without its locks"));
+        assert!(warning(320 * MIB, DEFAULTS, HISTORY_BYTES, 4).unwrap().contains("can need 368 MiB without its locks"));
+    }
+
+    #[test]
+    fn a_limit_that_a_busy_node_has_reached_gets_a_warning() {
+        for (workers, locks, label_bytes, peak_mib) in
+            [(1, 2_000, 4_000, 306), (4, 40_000, 4_000, 809), (1, 200_000, 50, 484)]
+        {
+            let size = Size { locks, bytes: locks * label_bytes };
+            assert!(warning(peak_mib * MIB, size, HISTORY_BYTES, workers).is_some(), "{size:?}");
+        }
     }
 
     /// Numbers of every order of magnitude.
