@@ -37,7 +37,7 @@ pub fn memory_warning(limits: &Limits, history_bytes: u64) -> Option<String> {
     let warning = warning(memory::limit()?, size, history_bytes, workers)?;
     let allocator = match env::var_os(ALLOCATOR_VARIABLE) {
         Some(_) => String::new(),
-        None => format!(" Also set {ALLOCATOR_VARIABLE}=131072, or a busy node can take far more."),
+        None => format!(" Also set {ALLOCATOR_VARIABLE}=131072, or a busy node can take even more."),
     };
     Some(format!("{warning}{allocator} See \"Out of memory\" in the runbooks"))
 }
