@@ -14,7 +14,7 @@ use super::memory;
 
 const MIB: u64 = 1 << 20;
 /// The caches and buffers, which a busy node fills however few locks it holds, and the freed memory that the allocator keeps.
-/// The history is not among them. Measure it on an idle machine: a node that is short of CPU time stays far below it.
+/// The history is not among them. Measure it on an idle machine, because the peaks on a busy one can be far lower.
 const BASE_BYTES: u64 = 256 * MIB;
 /// What the allocator keeps for each worker thread.
 const BYTES_PER_WORKER: u64 = 24 * MIB;
