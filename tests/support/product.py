@@ -17,7 +17,7 @@ from tests.support.tools import Missing, Tool
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-LAST_RELEASE_COMMIT = "d26583520425c2af3945c34afe5ed60ef3b67270"
+LAST_RELEASE_COMMIT = "5900ee150ee4e6b58086d2309852d0bf33b6849f"
 RUST_DRIVER = "crates/lockstead-client/examples/conformance.rs"
 
 
