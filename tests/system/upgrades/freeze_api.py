@@ -1,13 +1,16 @@
 """Writes Rust that compiles only while the libraries keep a release's public API. Run it once per release.
 
-It builds each struct, matches each enum, calls each function and requires each trait. It reads source text as rustfmt
-lays it out, so compile the result against the release before you commit it.
+It builds each struct, matches each enum, calls each function and requires each trait. It appends the statements that no
+earlier release has to tests/releases/signatures. It reads source text as rustfmt lays it out, so compile the result against
+the release before you commit it.
 """
 
 import argparse
 import re
 import subprocess
 from pathlib import Path
+
+from tests.support.product import ROOT
 
 # Each public module, and the modules that have the other types in its signatures.
 MODULES = {
@@ -33,6 +36,9 @@ NOT_PUBLIC = "From<SaidHolders>", "JsonSchema"
 # Hidden, and only for the `lockstead` program.
 INTERNAL_METHODS = ("acquire_for_command",)
 FUNCTION = r"pub (?:const )?(async )?fn (\w+)(<[^(]*>)?\((.*?)\)(?: -> ([^{\n]*))? \{\n"
+IMPORT = re.compile(r"^use .*\n", re.MULTILINE)
+# As rustfmt lays it out in a function: the first line, those that are indented further, and a closing brace.
+STATEMENT = re.compile(r"^    (?:let |\{).*\n(?: {5}.*\n)*(?:    \};?\n)?", re.MULTILINE)
 
 
 def code(path):
@@ -42,7 +48,9 @@ def code(path):
 
 def exports(source, module):
     crate, _, inner = module.partition("::")
-    text = code(source / "crates" / crate.replace("_", "-") / "src" / f"{inner or 'lib'}.rs")
+    # A public module may lie in a private folder. One of the same name that is nested deeper is not meant.
+    files = (source / "crates" / crate.replace("_", "-") / "src").rglob(f"{inner or 'lib'}.rs")
+    text = code(min(files, key=lambda file: len(file.parts)))
     used = " ".join(re.findall(r"^pub use (?:\w+::)+([^;]*);", text, re.MULTILINE))
     return set(re.findall(r"\w+", used) + re.findall(r"^pub (?:const|struct|enum) (\w+)", text, re.MULTILINE))
 
@@ -157,12 +165,29 @@ def freeze(source, module):
     public = exports(source, f"lockstead_{module}")
     body = "\n".join(statements(text, public)).replace("bytes::Bytes", "Bytes").replace("crate::api::", "api::")
     paths = {path.split("::")[-1]: path for path in FOREIGN}
-    for origin in [*reversed(MODULES[module]), f"lockstead_{module}"]:
-        paths |= {name: f"{origin}::{name}" for name in exports(source, origin)}
+    for origin in reversed(MODULES[module]):
+        paths |= {name: f"{origin}::{name}" for name in exports(source, origin) if not name.islower()}
+    paths |= {name: f"lockstead_{module}::{name}" for name in public}
     used = public | set(re.findall(r"(?<!::)\b\w+", body))
     imports = "".join(f"use {path};\n" for name, path in paths.items() if name in used)
-    header = f"//! The public API of `lockstead_{module}`, written by `freeze_api.py`. It only has to compile."
-    return f"{header}\n\n{imports}\nfn every_item() {{\n{body}\n}}\n"
+    return formatted(f"{imports}\nfn every_item() {{\n{body}\n}}\n")
+
+
+def formatted(text: str) -> str:
+    return subprocess.check_output(["rustfmt", "--edition=2024"], input=text, text=True, cwd=ROOT)
+
+
+def append_new(file: Path, frozen: str, commit: str) -> None:
+    """Appends the imports and the statements that the file lacks."""
+    known = file.read_text()
+
+    def new(pattern: re.Pattern[str]) -> str:
+        seen = set(pattern.findall(known))
+        return "".join(found for found in dict.fromkeys(pattern.findall(frozen)) if found not in seen)
+
+    imports, added = new(IMPORT), new(STATEMENT)
+    parts = imports, added and f"fn added_in_{commit}() {{\n{added}}}\n"
+    file.write_text(known + "".join(f"\n{part}" for part in parts if part))
 
 
 def main():
@@ -170,14 +195,9 @@ def main():
     parser.add_argument("source", type=Path, help="the release's source tree")
     parser.add_argument("folder", type=Path, help="tests/releases/<commit>")
     args = parser.parse_args()
-    folder = args.folder / "signatures"
-    folder.mkdir()
-    names = {module: module.split("::")[-1] for module in MODULES}
-    for module, name in names.items():
-        (folder / f"{name}.rs").write_text(freeze(args.source, module))
-    modules = "".join(f"mod {name};\n" for name in names.values())
-    (folder / "mod.rs").write_text(f"//! The public API of the libraries.\n\n{modules}")
-    subprocess.check_call(["rustfmt", "--edition=2024", folder / "mod.rs"])
+    for module in MODULES:
+        file = args.folder.parent / "signatures" / f"{module.split('::')[-1]}.rs"
+        append_new(file, freeze(args.source, module), args.folder.name)
 
 
 if __name__ == "__main__":

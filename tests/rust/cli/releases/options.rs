@@ -1,16 +1,16 @@
 //! Commands, options and environment variables of each release.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::RELEASES;
 use crate::cli::run::run;
 use crate::harness::cluster::Cluster;
 
+const OPTIONS: &str = include_str!("../../../releases/options.txt");
+
 #[test]
 fn every_option_and_variable_of_each_release_is_still_known() {
-    let all: String = RELEASES.iter().map(|release| release.read("options.txt")).collect();
     let mut helps = BTreeMap::new();
     let is_gone = |line: &&str| {
         let words: Vec<&str> = line.split(' ').collect();
@@ -23,8 +23,7 @@ fn every_option_and_variable_of_each_release_is_still_known() {
         let help = helps.entry(command.join(" ")).or_insert_with(|| run(&[], &[command, &["--help"]].concat()).stdout);
         is_unknown || variable.is_some_and(|name| !help.contains(name))
     };
-    let distinct: BTreeSet<_> = all.lines().collect();
-    assert_eq!(distinct.into_iter().filter(is_gone).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!(OPTIONS.lines().filter(is_gone).collect::<Vec<_>>(), [""; 0]);
 }
 
 #[test]

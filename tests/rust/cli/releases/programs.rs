@@ -12,24 +12,10 @@ mod program_9f7ba7ec;
 mod program_d2658352;
 #[path = "../../../releases/df7ef9a/program.rs"]
 mod program_df7ef9a;
-#[expect(dead_code, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
-#[path = "../../../releases/4c4eb8b/signatures/mod.rs"]
-mod signatures_4c4eb8b;
 #[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
 #[expect(clippy::needless_lifetimes, reason = "generated")]
-#[path = "../../../releases/7a86b8b/signatures/mod.rs"]
-mod signatures_7a86b8b;
-#[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
-#[expect(clippy::needless_lifetimes, reason = "generated")]
-#[path = "../../../releases/9f7ba7ec/signatures/mod.rs"]
-mod signatures_9f7ba7ec;
-#[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
-#[expect(clippy::needless_lifetimes, reason = "generated")]
-#[path = "../../../releases/d2658352/signatures/mod.rs"]
-mod signatures_d2658352;
-#[expect(dead_code, unused_imports, clippy::pedantic, clippy::single_match, reason = "generated, and only compiled")]
-#[path = "../../../releases/df7ef9a/signatures/mod.rs"]
-mod signatures_df7ef9a;
+#[path = "../../../releases/signatures/mod.rs"]
+mod signatures;
 
 use crate::harness::cluster::Cluster;
 use crate::harness::rerun;

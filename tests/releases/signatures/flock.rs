@@ -1,4 +1,4 @@
-//! The public API of `lockstead_flock`, written by `freeze_api.py`. It only has to compile.
+//! The public API of `lockstead_flock` in all releases. `freeze_api.py` appends to it. It only has to compile.
 
 use lockstead_flock::AcquireError;
 use lockstead_flock::AcquireOptions;
@@ -24,7 +24,7 @@ use std::path::Path;
 use std::path::PathBuf;
 use std::time::Duration;
 
-fn every_item() {
+fn added_in_4c4eb8b() {
     {
         fn has<T: Clone + Debug + Default + PartialEq + Eq + Send + Sync + Unpin>() {}
         has::<AcquireOptions>();
@@ -208,5 +208,105 @@ fn every_item() {
     {
         fn has<T: fmt::Display>() {}
         has::<Metadata>();
+    }
+}
+
+use lockstead_flock::Hold;
+
+fn added_in_df7ef9a() {
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<Hold>();
+    }
+    let _ = |it: Hold| -> String { it.name };
+    let _ = |it: Hold| -> PathBuf { it.path };
+    let _ = |it: Hold| -> u64 { it.fence };
+    let _ = |it: Hold| -> Metadata { it.metadata };
+    {
+        fn call(it: &LockDir, name: &str) -> Result<Option<Hold>, LockDirError> {
+            LockDir::inspect(it, name)
+        }
+    }
+    {
+        fn call(it: &LockDir) -> Result<Vec<Hold>, LockDirError> {
+            LockDir::holds(it)
+        }
+    }
+    {
+        fn call(it: &FileLock) -> bool {
+            FileLock::is_lost(it)
+        }
+    }
+    {
+        fn call(it: FileLock) -> std::io::Result<&'static FileLock> {
+            FileLock::share_with_programs(it)
+        }
+    }
+}
+
+use lockstead_flock::Waiter;
+use lockstead_flock::inspect;
+use lockstead_flock::last_hold;
+use std::os::fd::BorrowedFd;
+
+fn added_in_9f7ba7ec() {
+    {
+        fn has<T: Debug + Send + Sync + Unpin>() {}
+        has::<Waiter>();
+    }
+    {
+        fn call(path: impl AsRef<Path>) -> Result<Option<Hold>, AcquireError> {
+            inspect(path)
+        }
+    }
+    {
+        fn call(path: impl AsRef<Path>) -> Result<Option<Hold>, AcquireError> {
+            last_hold(path)
+        }
+    }
+    {
+        fn call(it: &FileLock) -> impl Iterator<Item = BorrowedFd<'_>> {
+            FileLock::descriptors(it)
+        }
+    }
+    {
+        fn call(locks: &LockDir, name: &str, options: AcquireOptions) -> Result<Waiter, AcquireError> {
+            Waiter::for_name(locks, name, options)
+        }
+    }
+    {
+        fn call(path: impl AsRef<Path>, options: AcquireOptions) -> Result<Waiter, AcquireError> {
+            Waiter::for_file(path, options)
+        }
+    }
+    {
+        fn call(it: &mut Waiter) -> Result<Option<FileLock>, AcquireError> {
+            Waiter::poll(it)
+        }
+    }
+    {
+        fn call(it: &Waiter) -> Option<&io::Error> {
+            Waiter::queue_error(it)
+        }
+    }
+}
+
+use std::fs::File;
+
+fn added_in_d2658352() {
+    {
+        fn call(it: &FileLock) -> Option<&str> {
+            FileLock::why_no_fence(it)
+        }
+    }
+    {
+        fn call(it: Waiter) -> Waiter {
+            Waiter::with_optional_fence(it)
+        }
+    }
+    {
+        fn call(it: &Waiter) -> Option<File> {
+            Waiter::blocker(it)
+        }
     }
 }

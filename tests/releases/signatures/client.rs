@@ -1,4 +1,4 @@
-//! The public API of `lockstead_client`, written by `freeze_api.py`. It only has to compile.
+//! The public API of `lockstead_client` in all releases. `freeze_api.py` appends to it. It only has to compile.
 
 use lockstead_api::AcquireAnswer;
 use lockstead_api::BreakAnswer;
@@ -61,7 +61,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::bytes::Bytes;
 
-fn every_item() {
+fn added_in_4c4eb8b() {
     {
         fn has<T: Clone + Debug + Send + Sync + Unpin>() {}
         has::<ClientConfig>();
@@ -639,6 +639,629 @@ fn every_item() {
     {
         fn call(it: Wait) -> Option<Duration> {
             Wait::length(it)
+        }
+    }
+}
+
+use lockstead_api::FinishUpgradeAnswer;
+use lockstead_api::Holders;
+use lockstead_api::JobBody;
+use lockstead_api::JobPage;
+use lockstead_api::LockHistory;
+use lockstead_api::LockPage;
+use lockstead_api::LockState;
+use lockstead_api::NewerCode;
+use lockstead_api::RunBody;
+use lockstead_api::UpgradeAnswer;
+use lockstead_api::WatchedHold;
+use lockstead_client::AcquireTerms;
+use lockstead_client::AlreadyDone;
+use lockstead_client::EventKind;
+use lockstead_client::InTheWay;
+use lockstead_client::JobError;
+use lockstead_client::JobInTheWay;
+use lockstead_client::JobRun;
+use lockstead_client::LostReason;
+use lockstead_client::MemberChange;
+use lockstead_client::MemberTerms;
+use lockstead_client::NotAcquired;
+use lockstead_client::Unconfirmed;
+use lockstead_client::Watch;
+use lockstead_client::WatchEvent;
+use lockstead_client::api;
+use lockstead_client::host_zone;
+use std::time::SystemTime;
+
+fn added_in_df7ef9a() {
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<MemberChange>();
+    }
+    let _ = |id: u64, peer: String, api: String| MemberChange::Add { id, peer, api };
+    let _ = |id: u64, peer: String, api: String| MemberChange::Move { id, peer, api };
+    let _: fn(u64) -> _ = MemberChange::Promote;
+    let _: fn(u64) -> _ = MemberChange::Demote;
+    let _: fn(u64) -> _ = MemberChange::Remove;
+    let _: fn(Option<u64>) -> _ = MemberChange::Lead;
+    let _ = |it| match it {
+        MemberChange::Add { .. }
+        | MemberChange::Move { .. }
+        | MemberChange::Promote { .. }
+        | MemberChange::Demote { .. }
+        | MemberChange::Remove { .. }
+        | MemberChange::Lead { .. } => (),
+    };
+    {
+        fn has<T: Clone + Debug + Default + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<MemberTerms>();
+    }
+    let _ = |wait: Duration, membership: Option<String>, force: Option<String>| MemberTerms { wait, membership, force };
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<LostReason>();
+    }
+    let _ = |it| match it {
+        LostReason::Expired { .. } | LostReason::NotHolder | LostReason::WrongCluster => (),
+        _ => (),
+    };
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + std::error::Error + Send + Sync + Unpin>() {}
+        has::<NotAcquired>();
+    }
+    let _: fn(InTheWay) -> _ = NotAcquired::Held;
+    let _: fn(String) -> _ = NotAcquired::LimitExceeded;
+    let _: fn(CallError) -> _ = NotAcquired::Call;
+    let _ = |it| match it {
+        NotAcquired::Held { .. } | NotAcquired::LimitExceeded { .. } | NotAcquired::Call { .. } => (),
+        _ => (),
+    };
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<InTheWay>();
+    }
+    let _ = |it: InTheWay| -> String { it.name };
+    let _ = |it: InTheWay| -> Holders { it.held };
+    let _ = |it: InTheWay| -> u64 { it.queue_len };
+    let _ = |it: InTheWay| -> u64 { it.hold_off_ms };
+    let _ = |it: InTheWay| -> bool { it.is_done };
+    let _ = |it: InTheWay| -> Option<Box<JobInTheWay>> { it.job };
+    {
+        fn has<T: Clone + Copy + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<JobRun>();
+    }
+    let _ = |it: JobRun| -> u64 { it.fence };
+    let _ = |it: JobRun| -> SystemTime { it.period };
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + std::error::Error + Send + Sync + Unpin>() {}
+        has::<JobError<u8>>();
+    }
+    let _: fn(NotAcquired) -> _ = JobError::<u8>::NotAcquired;
+    let _: fn(u8) -> _ = JobError::<u8>::Failed;
+    let _: fn(Unconfirmed) -> _ = JobError::<u8>::Unconfirmed;
+    let _ = |it| match it {
+        JobError::<u8>::NotAcquired { .. }
+        | JobError::<u8>::Failed { .. }
+        | JobError::<u8>::Lost
+        | JobError::<u8>::Unconfirmed { .. } => (),
+        _ => (),
+    };
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + std::error::Error + Send + Sync + Unpin>() {}
+        has::<Unconfirmed>();
+    }
+    let _ = |it: Unconfirmed| -> ReleaseError { it.cause };
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<JobInTheWay>();
+    }
+    let _ = |it: JobInTheWay| -> SystemTime { it.period };
+    let _ = |it: JobInTheWay| -> Option<SystemTime> { it.holder_period };
+    let _ = |it: JobInTheWay| -> Option<AlreadyDone> { it.already_done };
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<AlreadyDone>();
+    }
+    let _ = |it: AlreadyDone| -> SystemTime { it.period };
+    let _ = |it: AlreadyDone| -> Option<SystemTime> { it.next_period };
+    let _ = |it: AlreadyDone| -> Option<RunBody> { it.last_success };
+    let _ = |it: AlreadyDone| -> Option<String> { it.other_schedule };
+    let _ = |it: AlreadyDone| -> Duration { it.late };
+    {
+        fn has<T: Clone + Debug + Default + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<AcquireTerms>();
+    }
+    let _ = |it: AcquireTerms| -> bool { it.shared };
+    let _ = |it: AcquireTerms| -> Option<u32> { it.limit };
+    let _ = |it: AcquireTerms| -> Option<u32> { it.permits };
+    let _ = |it: AcquireTerms| -> Vec<String> { it.also };
+    {
+        fn has<T: Debug + Send + Sync + Unpin>() {}
+        has::<Watch>();
+    }
+    {
+        fn has<T: Clone + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<WatchEvent>();
+    }
+    let _ = |it: WatchEvent| -> EventKind { it.kind };
+    let _ = |it: WatchEvent| -> String { it.id };
+    let _ = |it: WatchEvent| -> Vec<WatchedHold> { it.holds };
+    let _ = |it: WatchEvent| -> Bytes { it.data };
+    {
+        fn has<T: Clone + Copy + Debug + PartialEq + Eq + Send + Sync + Unpin>() {}
+        has::<EventKind>();
+    }
+    let _ = |it| match it {
+        EventKind::State
+        | EventKind::Held
+        | EventKind::Renewed
+        | EventKind::Done
+        | EventKind::Cooldown
+        | EventKind::Ended => (),
+        _ => (),
+    };
+    {
+        fn call() -> Option<String> {
+            host_zone()
+        }
+    }
+    {
+        async fn call(
+            it: &Client,
+            request: &Acquire,
+            given_up: impl Future<Output = ()>,
+        ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+            Client::acquire_unless(it, request, given_up).await
+        }
+    }
+    {
+        async fn call(
+            it: &Client,
+            request: &Acquire,
+            terms: &AcquireTerms,
+        ) -> Result<Reply<AcquireOutcome>, CallError> {
+            Client::acquire_with(it, request, terms).await
+        }
+    }
+    {
+        async fn call(
+            it: &Client,
+            request: &Acquire,
+            terms: &AcquireTerms,
+            given_up: impl Future<Output = ()>,
+        ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+            Client::acquire_with_unless(it, request, terms, given_up).await
+        }
+    }
+    {
+        async fn call(it: &Client, name: &str, freshness: Freshness) -> Result<Reply<Option<LockState>>, CallError> {
+            Client::lock_state(it, name, freshness).await
+        }
+    }
+    {
+        fn call(it: &MemberTerms, change: &MemberChange) -> Result<api::MemberRequest, &'static str> {
+            MemberTerms::request(it, change)
+        }
+    }
+    {
+        async fn call(it: &Client, endpoint: &Endpoint, time_max: Duration) -> Result<bool, CallError> {
+            Client::ready_at(it, endpoint, time_max).await
+        }
+    }
+    {
+        fn has<T: PartialEq>() {}
+        has::<ClientConfig>();
+    }
+    {
+        fn has<T: Eq>() {}
+        has::<ClientConfig>();
+    }
+    {
+        fn call(text: &str) -> Result<Vec<Endpoint>, EndpointError> {
+            Endpoint::parse_list(text)
+        }
+    }
+    {
+        fn call(it: &Endpoint) -> &str {
+            Endpoint::prefix(it)
+        }
+    }
+    {
+        fn call(it: &CallError) -> Option<NewerCode> {
+            CallError::newer_code(it)
+        }
+    }
+    {
+        fn call(it: &Refusal) -> Option<NewerCode> {
+            Refusal::newer_code(it)
+        }
+    }
+    {
+        fn call(it: &Guard) -> &[String] {
+            Guard::names(it)
+        }
+    }
+    {
+        fn call(it: &Guard) -> Option<SystemTime> {
+            Guard::period(it)
+        }
+    }
+    {
+        fn call(it: &Guard) -> Option<LostReason> {
+            Guard::lost_reason(it)
+        }
+    }
+    {
+        async fn call(it: Guard) -> Result<(), Unconfirmed> {
+            Guard::done(it).await
+        }
+    }
+    {
+        async fn call(it: Guard) -> Result<(), ReleaseError> {
+            Guard::failed(it).await
+        }
+    }
+    {
+        fn call(it: &LostReason) -> &'static str {
+            LostReason::as_str(it)
+        }
+    }
+    {
+        fn has<T: fmt::Display>() {}
+        has::<LostReason>();
+    }
+    {
+        async fn call(
+            it: &Client,
+            name: &str,
+            overdue_after: Option<Duration>,
+        ) -> Result<Reply<Option<JobBody>>, CallError> {
+            Client::job(it, name, overdue_after).await
+        }
+    }
+    {
+        async fn call(
+            it: &Client,
+            prefix: &str,
+            after: &str,
+            overdue_after: Option<Duration>,
+        ) -> Result<Reply<JobPage>, CallError> {
+            Client::job_page(it, prefix, after, overdue_after).await
+        }
+    }
+    {
+        async fn call(it: &Client, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
+            Client::reset_job(it, name, fence).await
+        }
+    }
+    {
+        async fn call(it: &Client, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
+            Client::forget_job(it, name, fence).await
+        }
+    }
+    {
+        async fn call(it: &Client, new: &NewKey, secret: &Secret) -> Result<(), CallError> {
+            Client::new_key_with(it, new, secret).await
+        }
+    }
+    {
+        async fn call(it: &Client, name: &str, secret: &Secret, overlap: Duration) -> Result<(), CallError> {
+            Client::rotate_key_to(it, name, secret, overlap).await
+        }
+    }
+    {
+        fn call(it: Lock) -> Lock {
+            Lock::shared(it)
+        }
+    }
+    {
+        fn call(it: Lock, limit: u32) -> Lock {
+            Lock::limit(it, limit)
+        }
+    }
+    {
+        fn call(it: Lock, permits: u32) -> Lock {
+            Lock::permits(it, permits)
+        }
+    }
+    {
+        fn call(it: Lock, name: impl Into<String>) -> Lock {
+            Lock::also(it, name)
+        }
+    }
+    {
+        fn call(it: Lock, length: Duration) -> Lock {
+            Lock::will_keep(it, length)
+        }
+    }
+    {
+        fn call(it: Lock, expression: impl Into<String>) -> Lock {
+            Lock::schedule(it, expression)
+        }
+    }
+    {
+        fn call(it: Lock, zone: impl Into<String>) -> Lock {
+            Lock::zone(it, zone)
+        }
+    }
+    {
+        fn call(it: Lock, at: SystemTime) -> Lock {
+            Lock::at(it, at)
+        }
+    }
+    {
+        fn call(it: &Lock) -> Vec<String> {
+            Lock::names(it)
+        }
+    }
+    {
+        async fn call(it: &Lock) -> Result<Guard, NotAcquired> {
+            Lock::acquire_explained(it).await
+        }
+    }
+    {
+        async fn call(it: &Lock, given_up: impl Future<Output = ()>) -> Result<Option<Guard>, NotAcquired> {
+            Lock::acquire_explained_unless(it, given_up).await
+        }
+    }
+    {
+        fn call(it: &NotAcquired) -> Option<&AlreadyDone> {
+            NotAcquired::already_done(it)
+        }
+    }
+    {
+        fn call(it: &InTheWay) -> Option<&AlreadyDone> {
+            InTheWay::already_done(it)
+        }
+    }
+    {
+        fn has<T: fmt::Display>() {}
+        has::<InTheWay>();
+    }
+    {
+        fn has<T: From<InTheWay>>() {}
+        has::<Held>();
+    }
+    {
+        fn has<T: From<NotAcquired>>() {}
+        has::<AcquireError>();
+    }
+    {
+        async fn call(it: &Client, prefix: &str, after: &str) -> Result<Reply<LockPage>, CallError> {
+            Client::lock_page(it, prefix, after).await
+        }
+    }
+    {
+        fn has<T: From<Unconfirmed>>() {}
+        has::<ReleaseError>();
+    }
+    {
+        async fn call<T, E, F: Future<Output = Result<T, E>>>(
+            it: &Lock,
+            work: impl FnOnce(JobRun) -> F,
+        ) -> Result<T, JobError<E>> {
+            Lock::run_job(it, work).await
+        }
+    }
+    {
+        fn call(it: &JobInTheWay) -> Option<SystemTime> {
+            JobInTheWay::earlier_period(it)
+        }
+    }
+    {
+        fn call(it: &AlreadyDone) -> bool {
+            AlreadyDone::is_late(it)
+        }
+    }
+    {
+        fn has<T: fmt::Display>() {}
+        has::<AlreadyDone>();
+    }
+    {
+        async fn call(it: &Client) -> Result<Reply<UpgradeAnswer>, CallError> {
+            Client::upgrade_status(it).await
+        }
+    }
+    {
+        async fn call(it: &Client) -> Result<Reply<FinishUpgradeAnswer>, CallError> {
+            Client::finish_upgrade(it).await
+        }
+    }
+    {
+        async fn call(it: &Client, level_max: u8) -> Result<Bytes, CallError> {
+            Client::backup_up_to(it, level_max).await
+        }
+    }
+    {
+        fn call(it: EventKind) -> &'static str {
+            EventKind::as_str(it)
+        }
+    }
+    {
+        fn call(it: &Client, name: &str) -> Watch {
+            Client::watch(it, name)
+        }
+    }
+    {
+        fn call(it: &Client, prefix: &str) -> Watch {
+            Client::watch_prefix(it, prefix)
+        }
+    }
+    {
+        async fn call(it: &Client, name: &str, limit: u32) -> Result<Reply<LockHistory>, CallError> {
+            Client::history(it, name, limit).await
+        }
+    }
+    {
+        fn call(it: Watch) -> Watch {
+            Watch::renewals(it)
+        }
+    }
+    {
+        fn call(it: Watch, id: impl Into<String>) -> Watch {
+            Watch::after(it, id)
+        }
+    }
+    {
+        async fn call(it: &mut Watch) -> Result<WatchEvent, CallError> {
+            Watch::next(it).await
+        }
+    }
+}
+
+use lockstead_api::CallerAnswer;
+use lockstead_api::ChangeJobAnswer;
+use lockstead_api::DeclareJobAnswer;
+use lockstead_api::PauseBody;
+use lockstead_client::host_zone_rule;
+use lockstead_core::events::Watched;
+
+fn added_in_7a86b8b() {
+    let _ = |it: AlreadyDone| -> Option<PauseBody> { it.paused };
+    let _ = |it: AcquireTerms| -> Option<Vec<String>> { it.any_of };
+    let _ = |it: WatchEvent| -> String { it.message };
+    let _ = |it| match it {
+        EventKind::State
+        | EventKind::Held
+        | EventKind::Renewed
+        | EventKind::Done
+        | EventKind::Cooldown
+        | EventKind::Ended
+        | EventKind::Disconnected
+        | EventKind::Reconnected => (),
+        _ => (),
+    };
+    {
+        fn call() -> Option<String> {
+            host_zone_rule()
+        }
+    }
+    {
+        fn call<'a>(it: &'a MemberTerms, change: &MemberChange) -> Result<api::MemberRequest, &'static str> {
+            MemberTerms::request(it, change)
+        }
+    }
+    {
+        fn call(it: &Guard) -> &str {
+            Guard::name(it)
+        }
+    }
+    {
+        async fn call(it: Guard, exit_code: u8) -> Result<(), ReleaseError> {
+            Guard::failed_with_exit_code(it, exit_code).await
+        }
+    }
+    {
+        async fn call(it: Guard) -> Result<(), ReleaseError> {
+            Guard::timed_out(it).await
+        }
+    }
+    {
+        async fn call(
+            it: &Client,
+            name: &str,
+            schedule: &str,
+            zone: Option<&str>,
+            overdue_after: Option<Duration>,
+        ) -> Result<Reply<DeclareJobAnswer>, CallError> {
+            Client::declare_job(it, name, schedule, zone, overdue_after).await
+        }
+    }
+    {
+        async fn call(it: &Client, name: &str, reason: &str) -> Result<Reply<ChangeJobAnswer>, CallError> {
+            Client::pause_job(it, name, reason).await
+        }
+    }
+    {
+        async fn call(it: &Client, name: &str) -> Result<Reply<ChangeJobAnswer>, CallError> {
+            Client::resume_job(it, name).await
+        }
+    }
+    {
+        async fn call(it: &Client) -> Result<Reply<CallerAnswer>, CallError> {
+            Client::whoami(it).await
+        }
+    }
+    {
+        fn call(it: &Client, names: impl IntoIterator<Item = impl Into<String>>) -> Lock {
+            Client::any_of(it, names)
+        }
+    }
+    {
+        async fn call(
+            it: &Client,
+            locks: &Watched,
+            since: Option<SystemTime>,
+            after: &str,
+            limit: u32,
+        ) -> Result<Reply<LockHistory>, CallError> {
+            Client::history_page(it, locks, since, after, limit).await
+        }
+    }
+    {
+        fn call(it: Watch) -> Watch {
+            Watch::outages(it)
+        }
+    }
+    {
+        fn call<'a>(it: &'a Reply<AcquireOutcome>, request: &Acquire) -> Result<&'a Granted, NotAcquired> {
+            Reply::<AcquireOutcome>::granted(it, request)
+        }
+    }
+}
+
+use lockstead_api::PastHold;
+use lockstead_api::TopAnswer;
+
+fn added_in_9f7ba7ec() {
+    let _ = |it: InTheWay| -> Option<Box<PauseBody>> { it.paused };
+    let _ = |it: AcquireTerms| -> Option<u64> { it.sequence };
+    {
+        async fn call(it: &Client, level_max: u8) -> Result<(Bytes, Option<Duration>), CallError> {
+            Client::backup_with_age(it, level_max).await
+        }
+    }
+    {
+        fn call(it: &Guard) -> Option<&PastHold> {
+            Guard::ended(it)
+        }
+    }
+    {
+        fn call(it: Lock, number: u64) -> Lock {
+            Lock::sequence(it, number)
+        }
+    }
+    {
+        async fn call(
+            it: &Client,
+            prefix: &str,
+            after: &str,
+            labels: &[(String, String)],
+            freshness: Freshness,
+        ) -> Result<Reply<LockPage>, CallError> {
+            Client::lock_page_with(it, prefix, after, labels, freshness).await
+        }
+    }
+    {
+        async fn call(it: &Client, prefix: &str, window: Duration, limit: u32) -> Result<Reply<TopAnswer>, CallError> {
+            Client::top(it, prefix, window, limit).await
+        }
+    }
+    {
+        async fn call<T: DeserializeOwned>(
+            it: &Client,
+            path: &'static str,
+            body: &impl Serialize,
+        ) -> Result<Reply<T>, CallError> {
+            Client::post_to(it, path, body).await
+        }
+    }
+    {
+        async fn call<T: DeserializeOwned>(
+            it: &Client,
+            path: &'static str,
+            query: &[(&str, &str)],
+        ) -> Result<Reply<T>, CallError> {
+            Client::get_from(it, path, query).await
         }
     }
 }
