@@ -14,13 +14,14 @@ use tempfile::TempDir;
 
 use crate::harness::clock::secs;
 
-const RELEASES: [Release; 6] = [
+const RELEASES: [Release; 7] = [
     Release("3dbcc9b"),
     Release("4c4eb8b"),
     Release("df7ef9a"),
     Release("7a86b8b"),
     Release("9f7ba7ec"),
     Release("d2658352"),
+    Release("5900ee15"),
 ];
 
 /// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
