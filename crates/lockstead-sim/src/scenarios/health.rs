@@ -104,6 +104,21 @@ fn a_restarted_node_is_not_ready_while_a_voter_that_works_cannot_call_it() {
 }
 
 #[test]
+fn a_restarted_node_is_not_ready_while_its_link_to_a_follower_is_cut_both_ways() {
+    for voters in [3, 5] {
+        play(Plan::plain(voters), async |stage| {
+            let followers = stage.followers();
+            for (restarted, other) in [(followers[0], followers[1]), (followers[1], followers[0])] {
+                let cut = stage.partition(&[restarted], &[other]);
+                assert_eq!(restart(&stage, restarted, 15_000).await, None, "m{restarted} is ready without m{other}");
+                stage.heal(cut);
+                stage.until_all_ready(15_000).await;
+            }
+        });
+    }
+}
+
+#[test]
 fn a_restarted_node_that_cannot_call_a_voter_is_not_ready_before_the_leader_shows_that() {
     play(Plan::plain(3), async |stage| {
         let (leader, [restarted, other]) = stage.leader_and_followers();
@@ -122,6 +137,19 @@ fn a_restarted_node_waits_for_no_voter_that_is_down_or_to_blame() {
         sleep_ms(6_000).await;
         assert!(restart(&stage, restarted, 4_000).await.is_some());
     });
+}
+
+#[test]
+fn a_restarted_node_waits_for_no_voter_that_is_cut_off_from_several_others() {
+    for lowest_is_restarted in [true, false] {
+        play(Plan::plain(5), async move |stage| {
+            let (_, [lowest, second, _, highest]) = stage.leader_and_followers();
+            let (restarted, cut_off) = if lowest_is_restarted { (lowest, highest) } else { (highest, lowest) };
+            let _cut = stage.partition(&[cut_off], &[restarted, second]);
+            sleep_ms(6_000).await;
+            assert!(restart(&stage, restarted, 8_000).await.is_some());
+        });
+    }
 }
 
 #[test]

@@ -87,6 +87,8 @@ impl PeerView {
         let awaits_answer = |id| !self.has_answered_last_probe(id) && !facts.failed_calls.contains(&(me, id));
         let others = membership.voter_ids().filter(|id| *id != me);
         let unproven: Voters = others.filter(|id| awaits_call(*id) || awaits_answer(*id)).collect();
+        // If a link is cut both ways, this node's own failed calls must not shift the blame to the other end.
+        facts.failed_calls.retain(|(by, to)| *by != me || self.has_called(*to));
         facts.failed_calls.extend(unproven.iter().map(|id| (*id, me)));
         let verdict = Verdict::new(facts);
         let is_blamed = verdict.has_quorum() && !verdict.able_voters.contains(&me);
