@@ -240,7 +240,6 @@ async fn start(config: &NodeConfig, tls: Option<Tls>) -> Result<(Node, Addresses
         log_lines: STDERR.counts().clone(),
         data_dir: Some(data_dir.clone()),
         limits: limits(&config.options),
-        history_bytes: config.options.history_bytes,
         tls,
         ..ServerConfig::default()
     };

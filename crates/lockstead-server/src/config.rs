@@ -51,7 +51,7 @@ pub struct ServerConfig {
     pub data_dir: Option<PathBuf>,
     /// The limits that this node enforces as leader. The server only warns when one is nearly reached.
     pub limits: Limits,
-    /// The most memory that the node's history takes, in bytes (16 MiB). The server only counts it against the memory limit.
+    /// Has no effect. It stays for the programs that set it.
     pub history_bytes: u64,
 }
 

@@ -1,7 +1,9 @@
-"""A node whose limits on locks don't fit the memory limit of its cgroup says so, and names values that do."""
+"""A node whose limits on locks don't fit the memory limit of its cgroup says so in its log, and names values that do."""
 
 import re
+import sys
 from contextlib import contextmanager
+from subprocess import PIPE, Popen
 
 import pytest
 
@@ -37,31 +39,49 @@ def warnings_of_status(node):
     return re.findall("WARNING: .*", node.output(node.binary, "status"))
 
 
+def logged_warnings(node):
+    return re.findall("WARN.* (the memory limit is .*)", node.log.read_text())
+
+
+def restart(node):
+    node.shut_down()
+    node.log.unlink()
+    node.start()
+    node.until_ready()
+
+
 def test_the_values_that_a_node_names_end_its_warning(program, tmp_path):
     with limited_node(program, tmp_path, 512 * MIB) as (node, _):
-        [logged] = re.findall("WARN.* (the memory limit is 512 MiB.*)", node.log.read_text())
-        assert warnings_of_status(node) == [f"WARNING: node 1: {logged}."]
+        [warning] = logged_warnings(node)
+        assert warning.startswith("the memory limit is 512 MiB")
 
-        node.shut_down()
-        node.log.unlink()
-        node.options += re.search(r"(--locks-max=\d+) (--bytes-max=\d+)", logged).groups()
-        node.start()
-        node.until_ready()
-        assert "memory limit" not in node.log.read_text()
+        node.options += re.search(r"(--locks-max=\d+) (--bytes-max=\d+)", warning).groups()
+        restart(node)
+        assert logged_warnings(node) == []
+
+
+def test_status_warns_only_once_most_of_the_memory_is_used(program, tmp_path):
+    with limited_node(program, tmp_path, 512 * MIB) as (node, _):
+        assert logged_warnings(node)
         assert warnings_of_status(node) == []
+
+        fill = f"ballast = b'x' * {410 * MIB}; print(flush=True); input()"
+        with Popen([*node.under, sys.executable, "-c", fill], stdin=PIPE, stdout=PIPE) as neighbour:
+            assert neighbour.stdout.readline()
+            [warning] = warnings_of_status(node)
+            neighbour.communicate(b"\n")
+        assert "the limit `memory` is" in warning
 
 
 def test_a_node_names_the_setting_of_the_allocator_only_if_it_lacks_it(program, tmp_path):
     with limited_node(program, tmp_path, 512 * MIB) as (node, _):
-        [warning] = warnings_of_status(node)
+        [warning] = logged_warnings(node)
         setting = re.search(r"Also set (\w+)=(\d+)", warning)
         assert setting, warning
 
-        node.shut_down()
         node.variables = dict([setting.groups()])
-        node.start()
-        node.until_ready()
-        [warning] = warnings_of_status(node)
+        restart(node)
+        [warning] = logged_warnings(node)
         assert setting[1] not in warning
 
     name, value = setting.groups()
@@ -75,15 +95,17 @@ def test_the_recipe_of_the_chart_fits_on_a_host_with_many_cores(program, tmp_pat
     limit_mib = int(re.search(r"limits: {memory: (\d+)Mi}", recipe)[1])
     options = re.search(r"extraArgs: \[(.*)\]", recipe)[1].split(", ")
     with limited_node(program, tmp_path, limit_mib * MIB, [*options, "--workers=4"]) as (node, limit):
-        assert warnings_of_status(node) == []
+        assert logged_warnings(node) == []
         limit.write_text(str(256 * MIB))
-        [warning] = warnings_of_status(node)
+        restart(node)
+        [warning] = logged_warnings(node)
         assert "can need 368 MiB without its locks" in warning
 
 
 def test_a_node_says_that_no_values_fit_until_its_limit_is_raised(program, tmp_path):
     with limited_node(program, tmp_path, 128 * MIB) as (node, limit):
-        assert "No values of these options fit" in node.log.read_text()
-        [warning] = warnings_of_status(node)
+        [warning] = logged_warnings(node)
+        assert "No values of these options fit" in warning
         limit.write_text(str(MIB * int(re.search(r"can take a node to (\d+) MiB", warning)[1])))
-        assert warnings_of_status(node) == []
+        restart(node)
+        assert logged_warnings(node) == []

@@ -75,7 +75,6 @@ impl Metrics {
         let disk = DiskMetrics::default();
         let sources = Sources {
             limits: config.limits,
-            history_bytes: config.history_bytes,
             tls: config.tls.clone(),
             disk: disk.clone(),
             connections: connections.clone(),

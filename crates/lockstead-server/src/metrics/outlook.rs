@@ -14,7 +14,6 @@ use serde::Serialize;
 
 use super::disk::DiskMetrics;
 use super::memory;
-use super::sizing::memory_warning;
 use crate::node::Node;
 
 /// The threshold of deploy/prometheus/alerts.yml.
@@ -41,7 +40,6 @@ pub(crate) struct Warning {
 #[derive(Clone)]
 pub(crate) struct Sources {
     pub(super) limits: Limits,
-    pub(super) history_bytes: u64,
     pub(super) tls: Option<Tls>,
     pub(super) disk: DiskMetrics,
     pub(super) connections: Gauge,
@@ -72,9 +70,6 @@ impl Sources {
             if let Some(usage) = usage {
                 outlook.limit(Some(view.node_id), name, usage, "");
             }
-        }
-        if let Some(message) = memory_warning(&self.limits, self.history_bytes) {
-            outlook.warn("limit", Some(view.node_id), message);
         }
         let _catching_up = node.read_now(|table| {
             for (name, used, max) in table.usage(&self.limits) {
