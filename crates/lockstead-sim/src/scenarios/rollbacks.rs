@@ -98,16 +98,19 @@ fn a_restore_passes_the_tokens_of_a_wrong_clock_whether_or_not_its_backup_knows_
 
 #[test]
 fn a_quorum_that_was_put_back_elects_the_far_voter_that_knows_a_held_lock() {
-    for (voters, down_ms) in [(3, 2_000), (3, 2_150), (3, 2_300), (5, 2_000)] {
+    let cases = [(3, 3, 2_000), (3, 3, 2_150), (3, 3, 2_300), (3, 1, 2_000), (5, 5, 2_000), (5, 3, 2_000)];
+    for (voters, far, down_ms) in cases {
         play(Plan::plain(voters), async move |stage| {
-            let _far = stage.delay(voters, 100);
+            let near: Vec<_> = (1..=voters).filter(|at| *at != far).collect();
+            stage.insist_on(1, MemberChange::Lead { to: Some(near[0] as u64) }).await;
+            let _far = stage.delay(far, 100);
             sleep_ms(2_000).await;
-            let snapshots = snapshot(&stage, &(1..voters).collect::<Vec<_>>());
-            let held = stage.take(1, "a", LONG_TTL_MS).await;
+            let snapshots = snapshot(&stage, &near);
+            let held = stage.take(near[0], "a", LONG_TTL_MS).await;
             sleep_ms(500).await;
             let term = stage.term();
             roll_back(&stage, &snapshots, down_ms).await;
-            assert_eq!(stage.next_leader(term, 10_000).await, voters);
+            assert_eq!(stage.next_leader(term, 10_000).await, far);
             stage.check_all_serve().await;
             stage.renew(1, &held).await;
         });
@@ -172,6 +175,12 @@ async fn fork(stage: &Stage, lost: impl AsyncFnOnce()) -> Damage {
     latest
 }
 
+/// Lets the other of the nodes 1 and 2 lead.
+async fn hand_over(stage: &Stage) {
+    let follower = if stage.leader() == 1 { 2 } else { 1 };
+    stage.change(1, MemberChange::Lead { to: Some(follower) }, None).await.unwrap().unwrap();
+}
+
 /// Node 3 stops at each start, without a change to its data. The others go on.
 async fn check_latest_stops(stage: &Stage, latest: Damage) {
     let before = stored(stage, 3);
@@ -191,6 +200,19 @@ fn a_node_with_the_latest_snapshot_stops_whether_the_second_history_is_shorter_o
         play(Plan::plain(3), async move |stage| {
             let latest = fork(&stage, async || write(&stage, 20).await).await;
             write(&stage, second_history).await;
+            check_latest_stops(&stage, latest).await;
+        });
+    }
+}
+
+/// A new leader searches for the end of a follower's log. With one of these lengths, a step hits that end exactly.
+#[test]
+fn a_node_with_the_latest_snapshot_stops_wherever_a_new_leader_searches_its_log() {
+    for lost in 12..=20 {
+        play(Plan::plain(3), async move |stage| {
+            let latest = fork(&stage, async || write(&stage, lost).await).await;
+            write(&stage, 40).await;
+            hand_over(&stage).await;
             check_latest_stops(&stage, latest).await;
         });
     }
@@ -221,8 +243,7 @@ fn a_node_that_stops_for_its_history_keeps_its_uncommitted_tail() {
         while stage.view(1).last_log < 34 {
             write(&stage, 1).await;
         }
-        let follower = if stage.leader() == 1 { 2 } else { 1 };
-        stage.change(1, MemberChange::Lead { to: Some(follower) }, None).await.unwrap().unwrap();
+        hand_over(&stage).await;
         check_latest_stops(&stage, latest).await;
     });
 }

@@ -144,6 +144,13 @@ fn no_log_leads_that_is_shorter_than_what_a_voter_has_applied() {
          log 11
          until 1100 => campaign @1000",
     );
+    check(
+        "campaign",
+        "applied 2 11
+         applied 3 10
+         until 1000
+         pre-vote 10 => the log ends at entry 10, but node 2 has applied entry 11",
+    );
 }
 
 #[test]

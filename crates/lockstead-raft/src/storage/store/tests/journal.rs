@@ -163,21 +163,34 @@ async fn the_journal_goes_round_and_stays_within_its_bound() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_journal_waits_for_sled_instead_of_losing_what_sled_lacks() {
+    // A segment holds eight entries, so sled lacks all of its groups, some of them, or only the last.
+    for in_sled in [0, 4, 7] {
+        check_full_journal(in_sled).await;
+    }
+}
+
+/// Sled syncs the first entries, and then nothing until the journal is full.
+async fn check_full_journal(in_sled: usize) {
     let dir = tempfile::tempdir().unwrap();
     let (live, killed) = (dir.path().join("live"), dir.path().join("killed"));
     let entries: Vec<_> = (0..60).map(|index| batch(1, index, &vec![index.to_le_bytes()[0]; 60_000])).collect();
+    if in_sled > 0 {
+        append(&mut open(&live), entries[..in_sled].to_vec()).await;
+    }
     let mut lagging = Lagging::open(&live);
-    let mut writer = lagging.store.clone();
-    let mut appending = Box::pin(writer.blocking_append(entries.clone()));
-    assert!(tokio::time::timeout(Duration::from_millis(500), &mut appending).await.is_err(), "3.6 MB went into 2 MiB");
+    // Sled's files are copied now, because a power cut loses what sled writes without a sync.
     copy(&live, &killed);
+    let mut writer = lagging.store.clone();
+    let mut appending = Box::pin(writer.blocking_append(entries[in_sled..].to_vec()));
+    assert!(tokio::time::timeout(Duration::from_millis(500), &mut appending).await.is_err(), "3 MB went into 2 MiB");
+    copy(&live.join("journal"), &killed.join("journal"));
     for _ in 0..1_000 {
         lagging.sled.send(()).unwrap();
     }
     appending.await.unwrap();
     assert_eq!(read(&mut lagging.store, 0..99).await, entries);
     let found = read(&mut open(&killed), 0..99).await;
-    assert!(!found.is_empty() && found == entries[..found.len()], "{} entries", found.len());
+    assert!(found.len() > in_sled && found == entries[..found.len()], "{} entries after {in_sled}", found.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]
