@@ -125,9 +125,10 @@ public final class FencedLock implements Lock {
   /**
    * Whether this thread has taken the lock, and has not lost it.
    *
-   * <p>Once this has told a thread of a loss, that thread need not unlock, and must stop its work:
-   * other threads are let in after two seconds. Its next lock takes the lock afresh, with a new
-   * fencing token, and is undone by its next unlock.
+   * <p>Once this has told a thread of a loss, that thread must stop its work: other threads are let
+   * in after two seconds. It must still unlock, because in a shutdown the lock is renewed until
+   * then. If it locks again first, it takes the lock afresh, with a new fencing token, and its next
+   * unlock undoes that.
    */
   public boolean isHeldByCurrentThread() {
     Holding holding = holdings.ofThisThread(name);

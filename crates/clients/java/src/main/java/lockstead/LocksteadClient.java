@@ -243,9 +243,10 @@ public final class LocksteadClient implements AutoCloseable {
    * because its work may still run. This waits for {@code onLost} callbacks for up to 5 s.
    *
    * <p>A framework may close the client while its tasks still run. So while the JVM is shutting
-   * down, an open guard only reports a loss. Its lock is renewed until the guard is ended, which
-   * succeeds, or until the JVM exits. But work that has seen the report, or has an {@code onLost},
-   * can neither record a job's success nor keep its lock, because it may have stopped early.
+   * down, an open guard or {@link FencedLock} only reports a loss. Its lock is renewed until it is
+   * ended, or until the JVM exits. If it has an {@code onLost}, or has told its work of the loss,
+   * the work may have stopped early. Every way to end it then releases the lock and throws {@link
+   * NotHolderException}. Other guards and locks end as usual.
    *
    * <p>A lock from the ShedLock provider or the lock registry reports no loss, and is renewed until
    * it is unlocked, whenever the client is closed. The threads then end with the last such lock.
