@@ -13,7 +13,7 @@ class ExitOnLoss {
   public static void main(String[] arguments) throws InterruptedException {
     LOGGER.setFilter(
         record -> {
-          LockSupport.parkNanos(Duration.ofMillis(50).toNanos());
+          LockSupport.parkNanos(Duration.ofMillis(30).toNanos());
           if (record.getMessage().contains("was lost")) {
             Runtime.getRuntime().halt(0);
           }

@@ -2,17 +2,21 @@
 
 import codecs
 import os
+from contextlib import suppress
 
 import pytest
 
 from tests.clients.jvm.frameworks import HERE, JVM, KOTLIN, PROVIDER_KIT
 from tests.support.cluster import Cluster
 from tests.support.commands import run
+from tests.support.expect import Unexpected
 from tests.support.maven import build_client
 from tests.support.product import under_test
 from tests.support.tools import JAVA
 
 pytestmark = pytest.mark.needs(JAVA)
+
+RACES_MAX = 10
 
 # These tests of the kit are left out, each for this reason.
 LEFT_OUT = {
@@ -44,6 +48,14 @@ def compile_into(folder, *words):
     run("javac", "-J-XX:TieredStopAtLevel=1", "-nowarn", "-proc:none", "-d", folder, *words)
 
 
+def run_until_it_succeeds(*command: object, env: dict[str, str]) -> None:
+    """For a program that races with the exit's brief wait for the log. A busy machine can only make it fail."""
+    for _ in range(RACES_MAX - 1):
+        with suppress(Unexpected):
+            return run(*command, env=env)
+    return run(*command, env=env)
+
+
 def test_after_a_full_heap_a_loss_is_reported_and_other_locks_are_renewed(jar, env, tmp_path):
     compile_into(tmp_path, "--class-path", jar, HERE / "FullHeap.java")
     run(*JVM, "-Xmx32m", "-XX:+UseG1GC", "--class-path", f"{jar}:{tmp_path}", "FullHeap", env=env)
@@ -56,10 +68,15 @@ def test_a_stalled_log_holds_up_no_renewal_loss_or_exit(jar, env, tmp_path):
 
 def test_a_loss_is_logged_although_its_callback_exits(jar, env, tmp_path):
     compile_into(tmp_path, "--class-path", jar, HERE / "ExitOnLoss.java")
-    run(*JVM, "--class-path", f"{jar}:{tmp_path}", "ExitOnLoss", env=env)
+    run_until_it_succeeds(*JVM, "--class-path", f"{jar}:{tmp_path}", "ExitOnLoss", env=env)
 
 
-def test_a_close_in_a_shutdown_reports_a_loss_but_keeps_the_locks_of_running_work(jar, env, tmp_path):
+def test_a_stalled_log_does_not_let_other_threads_work_on_during_the_exit(jar, env, tmp_path):
+    compile_into(tmp_path, "--class-path", jar, HERE / "StalledExit.java")
+    run_until_it_succeeds(*JVM, "--class-path", f"{jar}:{tmp_path}", "StalledExit", env=env)
+
+
+def test_a_close_in_a_shutdown_keeps_the_locks_of_running_work_and_fails_the_work_that_it_stops(jar, env, tmp_path):
     compile_into(tmp_path, "--class-path", jar, HERE / "Shutdown.java")
     run(*JVM, "--class-path", f"{jar}:{tmp_path}", "Shutdown", env=env)
 

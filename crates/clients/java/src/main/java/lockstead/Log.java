@@ -17,7 +17,10 @@ import org.jspecify.annotations.Nullable;
 final class Log {
   private static final int REMEMBERED_MAX = 1_000;
   private static final int QUEUE_LENGTH_MAX = 10_000;
-  private static final long FLUSH_MS_MAX = 1_000;
+
+  /** It is short, because during an exit the other threads work on, even if their lock is lost. */
+  private static final long FLUSH_MS_MAX = 100;
+
   private static final Set<String> WARNED = ConcurrentHashMap.newKeySet();
   private static final Queue<Entry> QUEUE = new ArrayDeque<>();
 
