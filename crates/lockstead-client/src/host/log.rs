@@ -15,7 +15,8 @@ use tracing::{Dispatch, Level, Span, dispatcher};
 
 /// Further events are dropped while so many wait.
 const QUEUE_LEN_MAX: usize = 10_000;
-const FLUSH_TIME_MAX: Duration = Duration::from_secs(1);
+/// It is short, because during an exit the other threads work on, even if their lock is lost.
+const FLUSH_TIME_MAX: Duration = Duration::from_millis(100);
 
 static QUEUE: Mutex<Queue> = Mutex::new(Queue { events: VecDeque::new(), has_writer: false });
 static WRITER_HAS_ENDED: Condvar = Condvar::new();
@@ -106,5 +107,19 @@ mod tests {
         let (sender, logged_by) = std::sync::mpsc::channel();
         warn_later(move || sender.send(thread::current().id()).unwrap());
         assert_ne!(logged_by.recv().unwrap(), thread::current().id());
+    }
+
+    #[test]
+    fn a_stalled_log_delays_the_end_of_a_thread_by_less_than_a_second() {
+        let (_stalls_until_dropped, stall) = std::sync::mpsc::channel::<()>();
+        warn_later(move || assert!(stall.recv().is_err()));
+
+        // A busy machine can only lengthen a wait, so one short wait is proof enough.
+        let has_ended_soon = (0..30).any(|_| {
+            let started = tokio::time::Instant::now();
+            thread::spawn(flush_when_this_thread_ends).join().unwrap();
+            started.elapsed() < Duration::from_secs(1)
+        });
+        assert!(has_ended_soon);
     }
 }
