@@ -29,15 +29,17 @@ class BackgroundFailureTest < TestCase
     assert_empty @node.locks
   end
 
-  def test_a_message_just_before_the_exit_is_written
+  def test_the_exit_does_not_wait_for_a_stalled_logger
     said = program(<<~RUBY)
-      exiting = Queue.new
-      at_exit { exiting.close }
+      stalled = Queue.new
       logger = Struct.new(:debug).new
-      logger.define_singleton_method(:warn) { |message| exiting.pop || puts(message) }
+      logger.define_singleton_method(:warn) { |_| stalled.close && sleep }
       Lockstead.const_get(:Log).new(logger).warn('last words')
+      stalled.pop
+      waits = TracePoint.new(:c_call) { puts 'the exit waits' if %i[join sleep wait].include?(_1.method_id) }
+      at_exit { waits.enable(target_thread: Thread.main) }
     RUBY
-    assert_equal "lockstead: last words\n", said
+    assert_empty said
   end
 
   def test_no_error_of_a_logger_stops_the_log
