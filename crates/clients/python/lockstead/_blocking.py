@@ -75,8 +75,9 @@ class Lock(Guard):
     `period` is the time at which the period of this run began.
 
     Inside its block, the same thread, task or greenlet may enter `with lock:` again, and any other gets `NotHolder`.
-    Only the outermost block releases the lock, and decides a job's result. A held lock that is garbage-collected gives
-    a `ResourceWarning`.
+    Only the outermost block releases the lock, and decides a job's result. If a generator is then still suspended in
+    an inner block, the client warns, and the release waits for the end of that block. A held lock that is
+    garbage-collected gives a `ResourceWarning`.
 
     In a forked child, the lock counts as lost, and releasing it does nothing. A new `with` block on it raises
     `NotHolder`, and one that began before the fork logs a warning at its end.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import inspect
 import sys
 import warnings
 import weakref
@@ -81,13 +82,26 @@ class Guard:
 
     def _leave_to_other_blocks(self, error: BaseException | None, frame: FrameType | None) -> None:
         """Ends a block that is not the last. The lock stays held, and the outermost block decides the result of a job."""
-        outermost, *inner = self._open_blocks
-        is_outermost = frame and frame.f_code is outermost and outermost not in inner
-        if is_outermost and self._has_succeeded is None:
+        position = self._position_of_block(frame)
+        is_outermost = position == 0 and self._has_succeeded is None
+        if is_outermost:
             self._has_succeeded = is_success(error)
-        self._open_blocks.pop()
+        del self._open_blocks[position]
+        if is_outermost and self.held and any(map(_is_generator, self._open_blocks)):
+            _log.warn_aloud(
+                f"the lock {self.name!r} is still held after its outermost `with` block, because a suspended generator "
+                "is inside another block on it: finish or close that generator first"
+            )
         if error is None and not self._hold.is_given_up and not self.held:
             raise self._hold.error()
+
+    def _position_of_block(self, frame: FrameType | None) -> int:
+        """Which of the open blocks this frame ends. It is the innermost one of the frame's function, if there is one."""
+        blocks = list(enumerate(self._open_blocks))
+        own = [position for position, code in blocks if frame and code is frame.f_code]
+        # An `ExitStack` ends a block in another function than it began it. A generator ends its blocks itself.
+        others = [position for position, code in blocks if not _is_generator(code)]
+        return max(own or others, default=len(blocks) - 1)
 
     def _keeping(self, seconds: object) -> Ending:
         if self._hold.is_scheduled:
@@ -140,6 +154,10 @@ class Guard:
                 raise
             if isinstance(trouble, Unavailable):
                 _log.warning("the lock %r is not released yet: %s", self.name, trouble)
+
+
+def _is_generator(code: CodeType | None) -> bool:
+    return code is not None and bool(code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
 
 
 def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:

@@ -23,6 +23,11 @@ def rows(lock):
         yield
 
 
+def rows_of_own_lock(client, name):
+    with client.lock(name) as lock:
+        yield lock
+
+
 def test_only_the_outermost_block_releases(client, name):
     with client.lock(name) as lock:
         for _ in range(2):
@@ -123,6 +128,70 @@ def test_a_generator_may_outlast_the_block_in_which_it_entered(client, name):
     assert client.get(name) is None
 
 
+def warnings_about(name, caplog):
+    return [message for message in caplog.messages if name in message and "suspended generator" in message]
+
+
+def start(reader):
+    next(reader)
+    return reader
+
+
+def start_in_inner_block(lock):
+    with lock:
+        return start(rows(lock))
+
+
+@pytest.mark.parametrize("begin", [lambda lock: start(rows(lock)), start_in_inner_block])
+def test_generators_that_outlast_the_outermost_block_cause_one_warning(client, name, caplog, begin):
+    with client.lock(name) as lock:
+        readers = [begin(lock) for _ in range(3)]
+        assert not warnings_about(name, caplog)
+    assert len(warnings_about(name, caplog)) == 1
+    for reader in readers:
+        reader.close()
+    assert len(warnings_about(name, caplog)) == 1
+    assert client.get(name) is None
+
+
+def test_only_a_generator_that_keeps_the_lock_causes_a_warning(client, name, caplog):
+    with client.lock(name) as lock:
+        list(rows(lock))
+    with client.lock(name) as lock:
+        reader = start(rows(lock))
+        lock.release()
+    reader.close()
+    with contextlib.ExitStack() as stack, client.lock(name) as lock:
+        stack.enter_context(lock)
+    for lock in rows_of_own_lock(client, name):
+        enter(lock)
+    assert not warnings_about(name, caplog)
+
+
+def fail_after_inner_block(client, name, readers):
+    with client.lock(name, **JOB) as lock:
+        with lock:
+            readers.append(start(rows(lock)))
+        raise KeyError
+
+
+def fail_in_exit_stack(client, name, readers):
+    with contextlib.ExitStack() as stack:
+        lock = stack.enter_context(client.lock(name, **JOB))
+        readers.append(start(rows(lock)))
+        raise KeyError
+
+
+@pytest.mark.parametrize("job", [fail_after_inner_block, fail_in_exit_stack])
+def test_the_outermost_block_is_known_among_other_blocks(client, name, caplog, job):
+    readers = []
+    with pytest.raises(KeyError):
+        job(client, name, readers)
+    assert list(readers[0]) == []
+    assert not client.job(name).get("last_success")
+    assert warnings_about(name, caplog)
+
+
 def test_a_generator_that_outlasts_a_failed_job_records_no_success(client, name):
     with contextlib.suppress(KeyError), client.lock(name, **JOB) as lock:
         reader = rows(lock)
@@ -132,7 +201,7 @@ def test_a_generator_that_outlasts_a_failed_job_records_no_success(client, name)
     assert not client.job(name).get("last_success")
 
 
-def test_a_generator_that_a_job_leaves_unfinished_does_not_cost_its_success(client, name):
+def test_a_generator_that_a_job_leaves_unfinished_does_not_cost_its_success(client, name, caplog):
     async def pages(lock):
         async with lock:
             yield
@@ -145,6 +214,7 @@ def test_a_generator_that_a_job_leaves_unfinished_does_not_cost_its_success(clie
 
     asyncio.run(main())
     assert client.job(name).get("last_success")
+    assert warnings_about(name, caplog)
 
 
 def test_an_exit_stack_may_outlast_the_block_in_which_it_entered(client, name):
