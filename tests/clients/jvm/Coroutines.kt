@@ -10,6 +10,7 @@ val patient: LockOptions = LockOptions.defaults().waitUpTo(Duration.ofSeconds(12
 
 fun main() = runBlocking {
   moreWaitersThanThreadsAreServed()
+  aHolderGetsANestedLockWhileACrowdWaits()
   repeat(100) { aWaiterThatIsCancelledAtItsGrantLeavesNothing() }
 }
 
@@ -22,6 +23,14 @@ suspend fun moreWaitersThanThreadsAreServed() = coroutineScope {
         withContext(Dispatchers.IO) { inside.decrementAndGet() }
       }
     }
+  }
+}
+
+suspend fun aHolderGetsANestedLockWhileACrowdWaits() = coroutineScope {
+  val name = "coroutines/outer"
+  client.withLock(name, patient) {
+    repeat(80) { launch(start = CoroutineStart.UNDISPATCHED) { client.withLock(name, patient) {} } }
+    withTimeout(60_000) { client.withLock("coroutines/inner", patient) {} }
   }
 }
 
