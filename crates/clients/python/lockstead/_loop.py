@@ -87,7 +87,11 @@ class LoopRenewer:
 
     def _tell(self, hold: Hold) -> None:
         self._renewer.inbox.append(hold)
-        call_soon(self._loop, self._read_inbox)
+        if asyncio._get_running_loop() is self._loop:
+            # Waking the loop is a system call. For each of many losses, it would hand the GIL to any busy thread.
+            self._loop.call_soon(self._read_inbox)
+        else:
+            call_soon(self._loop, self._read_inbox)
 
     def _read_inbox(self) -> None:
         if self._renewer.inbox:

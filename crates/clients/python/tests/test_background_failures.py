@@ -119,6 +119,20 @@ def test_a_loss_is_on_its_way_to_the_log_before_a_waiter_can_end_the_program(cli
     assert steps == ["queued", "woken"]
 
 
+def test_a_loss_that_an_event_loop_finds_does_not_wake_that_loop(name, monkeypatch):
+    wakeups = []
+
+    async def main():
+        lock = await lockstead.AsyncClient().lock(name, ttl=80)
+        with monkeypatch.context() as counting:
+            counting.setattr(asyncio.get_running_loop(), "call_soon_threadsafe", lambda *call: wakeups.append(call))
+            lock._hold.deadline = 0
+            assert not lock.held
+
+    asyncio.run(main())
+    assert not wakeups
+
+
 def test_a_loss_just_before_the_exit_is_logged(name):
     code = """
         import atexit, logging, threading
