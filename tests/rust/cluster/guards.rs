@@ -38,26 +38,42 @@ async fn no_guard_is_lost_and_every_waiter_is_served_while_each_node_dies_in_tur
     let client = connect(&cluster.apis());
     let mut guards: Vec<(Guard, JoinHandle<Guard>)> = Vec::new();
     for number in 0..scaled(20, 100) {
-        let lock = client.lock(format!("L{number}")).ttl(secs(4));
+        // On an overloaded machine, a failover and the next renewal can take 4 s.
+        let lock = client.lock(format!("L{number}")).ttl(secs(12));
         let guard = lock.acquire().await.unwrap();
         let waits = lock.wait(Wait::Forever);
         guards.push((guard, tokio::spawn(async move { waits.acquire().await.unwrap() })));
     }
     cluster.wait_until_waiting(guards.len());
+    let check_held = |when: &str| {
+        for (guard, _) in &guards {
+            assert!(guard.is_held(), "{} is lost {when}: {:?}", guard.name(), guard.lost_reason());
+        }
+    };
     for _ in 0..scaled(1, 60) {
         for id in cluster.ids() {
-            cluster.kill_and_restart(id);
+            let killed = cluster.kill_and_restart(id);
             cluster.wait_until_ready();
+            check_held(&format!("{:?} after node {id} was killed", killed.elapsed()));
         }
         let leader = cluster.leader();
+        let stopped = now();
         cluster.node(leader).signal(Signal::TERM);
         cluster.node(leader).wait_for_exit(secs(20));
         cluster.node(leader).start();
         cluster.wait_until_ready();
+        check_held(&format!("{:?} after the leader {leader} was stopped", stopped.elapsed()));
+        // The restarts may all fit into one TTL, so only a further renewal shows that the guards have survived them.
+        let deadlines = || guards.iter().map(|(guard, _)| now() + guard.lease().valid_for());
+        let before: Vec<_> = deadlines().collect();
+        eventually("each guard is renewed", secs(30), || {
+            check_held("after the restarts");
+            deadlines().zip(&before).all(|(deadline, before)| deadline > *before + secs(1)).then_some(())
+        });
     }
     for (guard, waiter) in guards {
         let fence = guard.fence();
-        assert!(guard.is_held());
+        assert!(guard.is_held(), "{} is lost before its release: {:?}", guard.name(), guard.lost_reason());
         guard.release().await.unwrap();
         let next = soon(waiter).await.unwrap();
         assert!(next.is_held() && next.fence() > fence);
