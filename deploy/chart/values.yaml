@@ -96,6 +96,8 @@ leaderPriorities: []
 
 # More options of `lockstead serve`, as in ["--ttl-max-ms=3600000", "--log-format=json"].
 extraArgs: []
+# More environment variables of the nodes, as in {MALLOC_ARENA_MAX: "1"}. Options go into extraArgs.
+extraEnv: {}
 
 # No CPU limit, because a throttled leader delays every renewal.
 # This memory suits a light load: see docs/kubernetes.md#memory-and-disk. A node warns of its memory only if you set

@@ -61,6 +61,14 @@
     {{- fail (printf "extraArgs can't have %s: set redis.port and redis.defaultTtl." .) }}
   {{- end }}
 {{- end }}
+{{- range $variable, $_ := .Values.extraEnv }}
+  {{- if hasPrefix "LOCKSTEAD_" $variable }}
+    {{- fail (printf "extraEnv can't have %s: give the nodes' options in extraArgs." $variable) }}
+  {{- end }}
+  {{- if has $variable (list "POD_NAME" "JOIN") }}
+    {{- fail (printf "extraEnv can't have %s: the chart sets it." $variable) }}
+  {{- end }}
+{{- end }}
 {{- range $label, $_ := .Values.podLabels }}
   {{- if or (hasKey (include "lockstead.nodeLabels" $ | fromYaml) $label) (eq $label "lockstead/size") }}
     {{- fail (printf "podLabels can't have %s: the chart selects its pods by it." $label) }}

@@ -107,6 +107,10 @@ spec:
               valueFrom:
                 configMapKeyRef: {name: {{ $name }}, key: join}
             {{- end }}
+            {{- range $variable, $value := .Values.extraEnv }}
+            - name: {{ quote $variable }}
+              value: {{ quote $value }}
+            {{- end }}
           ports:
             - {name: client, containerPort: 7401}
             - {name: peer, containerPort: 7501}

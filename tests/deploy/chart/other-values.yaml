@@ -12,6 +12,7 @@ clusterDomain: example.org
 listen: "[::]"
 leaderPriorities: [2, 0]
 extraArgs: [--ttl-max-ms, "3600000"]
+extraEnv: {MALLOC_ARENA_MAX: "1", NOTE: "a: b\n- c"}
 resources: {limits: {memory: 1Gi}}
 antiAffinity: preferred
 nodeAffinity:

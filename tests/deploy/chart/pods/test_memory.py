@@ -3,6 +3,7 @@
 import http.client
 import itertools
 import json
+import re
 import ssl
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -46,7 +47,12 @@ def take_large_locks(cluster, numbers):
 
 
 def warnings(cluster):
-    return [warning["message"] for warning in cluster.ask("status").get("warnings", [])]
+    """The first pod's warnings that its limits on locks don't fit its memory."""
+    return re.findall("the memory limit is .*", cluster.kubectl("logs", f"pod/{cluster.name}-0").stdout)
+
+
+def has_one_arena(pod):
+    return {"name": "MALLOC_ARENA_MAX", "value": "1"} in pod["spec"]["containers"][0]["env"]
 
 
 def test_a_full_cluster_that_follows_the_recipe_refuses_locks_and_no_pod_is_killed(cluster):
@@ -54,6 +60,7 @@ def test_a_full_cluster_that_follows_the_recipe_refuses_locks_and_no_pod_is_kill
     notes = cluster.install(KEY, f"--values={cluster.file('recipe.yaml', recipe.encode())}")
     founders = cluster.settled(3)
     assert "memory" in cluster.pods()[0]["spec"]["containers"][0]["resources"]["limits"]
+    assert has_one_arena(cluster.pods()[0])
     assert f"docs/{PAGE}#memory-and-disk" in notes
     assert warnings(cluster) == []
 
@@ -99,6 +106,7 @@ def test_the_runbook_ends_a_crash_loop_and_deletes_no_pod_that_is_ready(cluster)
     [warning] = warnings(cluster)
     assert "the memory limit is 2048 MiB" in warning
     assert "MALLOC" not in warning, "the image sets it"
+    assert has_one_arena(cluster.pods()[0])
 
     # A rollout stops at the first pod that crashes, so the other two stay ready.
     before = cluster.uids()
