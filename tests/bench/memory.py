@@ -1,7 +1,8 @@
 """Measures the most memory that a busy node takes, with small locks and with large ones.
 
 Callers take their locks from three nodes, and then keep renewing and replacing their locks. Meanwhile each node is killed and started again,
-and at the end all three at once. The figure is the highest resident memory of any of these processes.
+and at the end all three at once. The figure is the highest resident memory of any of these processes. Each case runs twice,
+the second time with MALLOC_ARENA_MAX=1.
 """
 
 import argparse
@@ -25,13 +26,15 @@ LABEL_BYTES_PER_BATCH = 32_000
 MIB = 1 << 20
 # As in the image and the systemd unit.
 ALLOCATOR = {"MALLOC_MMAP_THRESHOLD_": "131072"}
+# As in the recipes for a memory limit.
+ONE_ARENA = {"MALLOC_ARENA_MAX": "1"}
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--cases",
         type=lambda text: [tuple(map(positive, case.split("x"))) for case in text.split(",")],
-        default="2000x4000,40000x4000,200000x50",
+        default="2000x50,2000x4000,40000x4000,200000x50",
         help="the number of locks, and the bytes of each one's labels [default: %(default)s]",
     )
     parser.add_argument("--seconds", type=positive, default=20, help="between two kills [default: %(default)s]")
@@ -112,13 +115,18 @@ def measure(cluster: Cluster, locks: int, label_bytes: int, seconds: int) -> lis
 
 
 def run(options: argparse.Namespace, work: Path) -> None:
-    def prepare(node: Node) -> None:
-        node.variables = {} if options.default_malloc else ALLOCATOR
-        node.options += [f"--workers={options.workers}"]
+    def peaks(variables: dict[str, str], locks: int, label_bytes: int) -> list[str]:
+        def prepare(node: Node) -> None:
+            node.variables = variables
+            node.options += [f"--workers={options.workers}"]
 
+        with Cluster(3, options.program, Path(mkdtemp(dir=work), "nodes"), prepare=prepare) as cluster:
+            return measure(cluster, locks, label_bytes, options.seconds)
+
+    usual = {} if options.default_malloc else ALLOCATOR
     rows = {}
     for locks, label_bytes in options.cases:
-        with Cluster(3, options.program, Path(mkdtemp(dir=work), "nodes"), prepare=prepare) as cluster:
-            row = measure(cluster, locks, label_bytes, options.seconds)
+        row = peaks(usual, locks, label_bytes) + peaks(usual | ONE_ARENA, locks, label_bytes)
         rows[f"{locks:,} locks with {label_bytes:,} bytes of labels"] = row
-    print(table("a node's peak in MiB", ["before a restart", "after a restart"], rows))
+    columns = ["before a restart", "after a restart", "before, with one arena", "after, with one arena"]
+    print(table("a node's peak in MiB", columns, rows))
