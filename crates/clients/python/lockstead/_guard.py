@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
 from types import CodeType, FrameType
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from . import _inputs, _log, _registry
 from ._caller_holds import Listing
@@ -21,6 +21,14 @@ from ._interrupts import is_success
 from ._steps import Steps, run
 from ._taker import Taker
 from .errors import Error, NotHolder, Unavailable
+
+
+class _Block(NamedTuple):
+    """An open `with` block on a guard."""
+
+    code: CodeType | None
+    # As `_running_generator` gave it at the start of the block, or None for the outermost block.
+    generator: int | None
 
 
 class Guard:
@@ -37,8 +45,8 @@ class Guard:
         self._listing = Listing(hold, is_for_block=is_for_block)
         # The only caller that may be in `with` blocks on this guard. It is a dict because `setdefault` is atomic.
         self._entrant: dict[None, Taker] = {}
-        # The function of each open block, outermost first. That of a generator may outlast the blocks around it.
-        self._open_blocks: list[CodeType | None] = []
+        # Outermost first. The block of a generator may outlast the blocks around it.
+        self._open_blocks: list[_Block] = []
         # Whether the outermost block has succeeded, if it has ended before another.
         self._has_succeeded: bool | None = None
         self._after_success = Ending(keep, "done" if hold.is_scheduled else None)
@@ -76,18 +84,21 @@ class Guard:
                 f"the lock {self.name!r} is in a `with` block of another thread, task or greenlet: "
                 "each of them must take it with its own `lock()`"
             )
-        self._open_blocks.append(frame.f_code if frame else None)
+        generator = _running_generator(frame) if self._open_blocks else None
+        self._open_blocks.append(_Block(frame.f_code if frame else None, generator))
         if len(self._open_blocks) == 1:
             self._listing.enter(frame)
 
     def _leave_to_other_blocks(self, error: BaseException | None, frame: FrameType | None) -> None:
         """Ends a block that is not the last. The lock stays held, and the outermost block decides the result of a job."""
-        position = self._position_of_block(frame)
-        is_outermost = position == 0 and self._has_succeeded is None
-        if is_outermost:
+        code = frame.f_code if frame else None
+        generator = _running_generator(frame)
+        ended = self._open_blocks.pop(self._position_of_block(code, generator))
+        is_outermost = ended.generator is None
+        # If another function ends the block, as with an `ExitStack`, that is a guess. A guess must not record a success.
+        if is_outermost and (ended.code is code or not is_success(error)):
             self._has_succeeded = is_success(error)
-        del self._open_blocks[position]
-        if is_outermost and self.held and any(map(_is_generator, self._open_blocks)):
+        if is_outermost and self.held and any(block.generator not in (0, generator) for block in self._open_blocks):
             _log.warn_aloud(
                 f"the lock {self.name!r} is still held after its outermost `with` block, because a suspended generator "
                 "is inside another block on it: finish or close that generator first"
@@ -95,13 +106,12 @@ class Guard:
         if error is None and not self._hold.is_given_up and not self.held:
             raise self._hold.error()
 
-    def _position_of_block(self, frame: FrameType | None) -> int:
-        """Which of the open blocks this frame ends. It is the innermost one of the frame's function, if there is one."""
-        blocks = list(enumerate(self._open_blocks))
-        own = [position for position, code in blocks if frame and code is frame.f_code]
-        # An `ExitStack` ends a block in another function than it began it. A generator ends its blocks itself.
-        others = [position for position, code in blocks if not _is_generator(code)]
-        return max(own or others, default=len(blocks) - 1)
+    def _position_of_block(self, code: CodeType | None, generator: int) -> int:
+        """The innermost block that this function may be ending. A generator ends its blocks itself."""
+        blocks = self._open_blocks
+        possible = [position for position, block in enumerate(blocks) if block.generator in (None, generator)]
+        own = [position for position in possible if blocks[position].code is code]
+        return max(own or possible, default=len(blocks) - 1)
 
     def _keeping(self, seconds: object) -> Ending:
         if self._hold.is_scheduled:
@@ -156,8 +166,11 @@ class Guard:
                 _log.warning("the lock %r is not released yet: %s", self.name, trouble)
 
 
-def _is_generator(code: CodeType | None) -> bool:
-    return code is not None and bool(code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
+def _running_generator(frame: FrameType | None) -> int:
+    """The ID of the nearest generator's frame on the stack, or 0. A reference would keep its variables alive."""
+    while frame and not frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
+        frame = frame.f_back
+    return id(frame) if frame else 0
 
 
 def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:

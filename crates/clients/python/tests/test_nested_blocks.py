@@ -192,6 +192,44 @@ def test_the_outermost_block_is_known_among_other_blocks(client, name, caplog, j
     assert warnings_about(name, caplog)
 
 
+@contextlib.contextmanager
+def through_helper(lock):
+    with lock:
+        yield
+
+
+def through_exit_stack(lock):
+    stack = contextlib.ExitStack()
+    stack.enter_context(lock)
+    return stack
+
+
+@pytest.mark.parametrize("wrap", [through_helper, through_exit_stack])
+def test_the_outermost_block_is_known_if_a_generator_enters_through_the_same_wrapper(client, name, caplog, wrap):
+    def wrapped_rows(lock):
+        with wrap(lock):
+            yield
+
+    lock = client.lock(name, **JOB)
+    with contextlib.suppress(KeyError), wrap(lock):
+        reader = start(wrapped_rows(lock))
+        raise KeyError
+    assert list(reader) == []
+    assert not client.job(name).get("last_success")
+    assert warnings_about(name, caplog)
+
+
+def test_a_block_that_a_generator_has_handed_on_does_not_decide_a_job(client, name):
+    def begin_block(lock):
+        yield through_exit_stack(lock)
+
+    with contextlib.suppress(KeyError), client.lock(name, **JOB) as lock:
+        [stack] = begin_block(lock)
+        stack.close()
+        raise KeyError
+    assert not client.job(name).get("last_success")
+
+
 def test_a_generator_that_outlasts_a_failed_job_records_no_success(client, name):
     with contextlib.suppress(KeyError), client.lock(name, **JOB) as lock:
         reader = rows(lock)
