@@ -7,6 +7,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import lockstead.FencedLock;
@@ -28,6 +30,10 @@ class Shutdown {
   /** The rest of each piece of work, which runs after the client's close. */
   private final List<Runnable> rests = new ArrayList<>();
 
+  private interface Beginning {
+    void run() throws InterruptedException;
+  }
+
   public static void main(String[] arguments) {
     Runtime.getRuntime().addShutdownHook(new Thread(Shutdown::hook));
   }
@@ -43,11 +49,13 @@ class Shutdown {
   }
 
   private void closeBeforeTheWorkEnds() throws InterruptedException {
-    beginWorkThatIgnoresTheReport();
-    beginWorkWithGuardsThatStops();
-    beginWorkWithLocksThatStops();
-    beginJobThatWatchesAnInnerLock();
-    beginWorkWithLockOfAdapter();
+    inOwnThread(this::beginWorkThatIgnoresTheReport);
+    inOwnThread(this::beginWorkWithGuardsThatStops);
+    inOwnThread(this::beginWorkWithLocksThatStops);
+    inOwnThread(this::beginJobThatWatchesAnInnerLock);
+    inOwnThread(this::beginJobThatWatchesALockAroundIt);
+    inOwnThread(this::beginJobThatEndsBeforeItsInnerLock);
+    inOwnThread(this::beginWorkWithLockOfAdapter);
     // This guard is never closed, and must not keep the JVM from exiting.
     CountDownLatch told = new CountDownLatch(1);
     client.lock("shutdown/open", BRIEF).onLost(loss -> told.countDown());
@@ -63,6 +71,21 @@ class Shutdown {
     rests.forEach(Runnable::run);
   }
 
+  /** Begins a piece of work in a new thread, which will also run its rest. */
+  private void inOwnThread(Beginning beginning) {
+    ExecutorService thread = Executors.newSingleThreadExecutor();
+    int first = rests.size();
+    Callable<Boolean> begin =
+        () -> {
+          beginning.run();
+          return true;
+        };
+    ask(() -> thread.submit(begin).get());
+    rests
+        .subList(first, rests.size())
+        .replaceAll(rest -> () -> ask(() -> thread.submit(rest, true).get()));
+  }
+
   private void beginWorkThatIgnoresTheReport() throws InterruptedException {
     Guard job = client.lock("shutdown/job", YEARLY);
     Guard plain = client.lock("shutdown/plain", BRIEF);
@@ -70,9 +93,9 @@ class Shutdown {
     expect(job.isHeld() && plain.isHeld() && lock.fence() > 0, "a look before the report is free");
     rests.add(
         () -> {
+          expectRelease(job.name(), job::done);
           expectRelease("shutdown/lock", lock::unlock);
           expectRelease(plain.name(), plain::close);
-          expectRelease(job.name(), job::done);
           expect(hasSucceeded(job.name()), "a success");
         });
   }
@@ -138,6 +161,23 @@ class Shutdown {
         };
     rests.add(() -> expectRelease(job.name(), () -> expectLoss(job, work)));
     rests.add(() -> expect(!hasSucceeded(job.name()), job + " is no success"));
+  }
+
+  private void beginJobThatWatchesALockAroundIt() throws InterruptedException {
+    client.lock("shutdown/around", BRIEF).onLost(loss -> {});
+    Guard job = client.lock("shutdown/within", YEARLY);
+    Guard kept = client.lock("shutdown/kept", BRIEF.keep(HOUR));
+    rests.add(() -> expectRelease(job.name(), () -> expectLoss(job, job::done)));
+    rests.add(() -> expect(hasFailed(job.name()), job + " has failed"));
+    rests.add(() -> expectRelease(kept.name(), () -> expectLoss(kept, kept::done)));
+  }
+
+  private void beginJobThatEndsBeforeItsInnerLock() throws InterruptedException {
+    Guard job = client.lock("shutdown/early", YEARLY);
+    FencedLock inner = locked("shutdown/late", BRIEF);
+    rests.add(() -> expect(!inner.isHeldByCurrentThread(), "the inner lock reports a loss"));
+    rests.add(() -> expectRelease(job.name(), () -> expectLoss(job, job::done)));
+    rests.add(() -> expect(hasFailed(job.name()), job + " has failed"));
   }
 
   private void beginWorkWithLockOfAdapter() {

@@ -15,6 +15,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import org.jspecify.annotations.Nullable;
 
 /** The parts of a client, and the steps that need several of them. */
 final class Engine {
@@ -252,6 +253,22 @@ final class Engine {
     }
     shutDownIfUnused();
     Log.flush();
+  }
+
+  /**
+   * In a shutdown, the reported loss of an open lock of this thread whose work stops at a loss. A
+   * job may watch that lock instead of its own.
+   */
+  @Nullable NotHolderException reportThatStopsThisThread() {
+    if (!cluster.isClosedInShutdown()) {
+      return null;
+    }
+    return renewer.leases().stream()
+        .filter(lease -> lease.taker.equals(Thread.currentThread()))
+        .filter(lease -> lease.stopsAtLoss && lease.isReportedLost())
+        .findAny()
+        .map(Lease::reportedLoss)
+        .orElse(null);
   }
 
   private static void warnOfLocksThatOutlast(List<Lease> held) {

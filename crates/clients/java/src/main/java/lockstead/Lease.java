@@ -43,6 +43,9 @@ final class Lease {
   /** Why the last renewal has failed, for the message of a loss. */
   volatile String trouble = "";
 
+  /** The work has seen a loss, or listens for one. So a reported loss may have cut it short. */
+  volatile boolean stopsAtLoss;
+
   private final Cluster cluster;
   private final boolean isOfElection;
   private final ReentrantLock lock = new ReentrantLock();
