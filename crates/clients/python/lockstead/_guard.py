@@ -10,14 +10,14 @@ import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
-from types import CodeType, FrameType
+from types import FrameType
 from typing import Literal, NamedTuple
 
 from . import _inputs, _log, _registry
 from ._caller_holds import Listing
 from ._calls import Calls
 from ._hold import Ending, Hold, LostReason
-from ._interrupts import is_success
+from ._interrupts import is_entering_with, is_success
 from ._steps import Steps, run
 from ._taker import Taker
 from .errors import Error, NotHolder, Unavailable
@@ -26,7 +26,8 @@ from .errors import Error, NotHolder, Unavailable
 class _Block(NamedTuple):
     """An open `with` block on a guard."""
 
-    code: CodeType | None
+    # The ID of the frame whose `with` statement it is, or None if it was begun by a call, as with an `ExitStack`.
+    statement: int | None
     # As `_running_generator` gave it at the start of the block, or None for the outermost block.
     generator: int | None
 
@@ -84,19 +85,19 @@ class Guard:
                 f"the lock {self.name!r} is in a `with` block of another thread, task or greenlet: "
                 "each of them must take it with its own `lock()`"
             )
+        statement = id(frame) if frame and is_entering_with(frame) else None
         generator = _running_generator(frame) if self._open_blocks else None
-        self._open_blocks.append(_Block(frame.f_code if frame else None, generator))
+        self._open_blocks.append(_Block(statement, generator))
         if len(self._open_blocks) == 1:
             self._listing.enter(frame)
 
     def _leave_to_other_blocks(self, error: BaseException | None, frame: FrameType | None) -> None:
         """Ends a block that is not the last. The lock stays held, and the outermost block decides the result of a job."""
-        code = frame.f_code if frame else None
         generator = _running_generator(frame)
-        ended = self._open_blocks.pop(self._position_of_block(code, generator))
+        ended = self._open_blocks.pop(self._position_of_block(frame, generator))
         is_outermost = ended.generator is None
-        # If another function ends the block, as with an `ExitStack`, that is a guess. A guess must not record a success.
-        if is_outermost and (ended.code is code or not is_success(error)):
+        # Without a statement, that is a guess. A guess must not record a success.
+        if is_outermost and (ended.statement == id(frame) or not is_success(error)):
             self._has_succeeded = is_success(error)
         if is_outermost and self.held and any(block.generator not in (0, generator) for block in self._open_blocks):
             _log.warn_aloud(
@@ -106,12 +107,13 @@ class Guard:
         if error is None and not self._hold.is_given_up and not self.held:
             raise self._hold.error()
 
-    def _position_of_block(self, code: CodeType | None, generator: int) -> int:
-        """The innermost block that this function may be ending. A generator ends its blocks itself."""
+    def _position_of_block(self, frame: FrameType | None, generator: int) -> int:
+        """The innermost block that this frame may be ending. A generator usually ends its blocks itself."""
         blocks = self._open_blocks
-        possible = [position for position, block in enumerate(blocks) if block.generator in (None, generator)]
-        own = [position for position in possible if blocks[position].code is code]
-        return max(own or possible, default=len(blocks) - 1)
+        own = [position for position, block in enumerate(blocks) if block.statement == id(frame)]
+        by_call = [position for position, block in enumerate(blocks) if block.statement is None]
+        likely = [position for position in by_call if blocks[position].generator in (None, generator)]
+        return max(own or likely or by_call, default=len(blocks) - 1)
 
     def _keeping(self, seconds: object) -> Ending:
         if self._hold.is_scheduled:

@@ -219,14 +219,43 @@ def test_the_outermost_block_is_known_if_a_generator_enters_through_the_same_wra
     assert warnings_about(name, caplog)
 
 
-def test_a_block_that_a_generator_has_handed_on_does_not_decide_a_job(client, name):
-    def begin_block(lock):
-        yield through_exit_stack(lock)
+def hand_on_block(lock):
+    yield through_exit_stack(lock)
 
-    with contextlib.suppress(KeyError), client.lock(name, **JOB) as lock:
-        [stack] = begin_block(lock)
+
+def test_a_block_that_a_generator_has_handed_on_gives_a_failed_job_no_success(client, name):
+    lock = client.lock(name, **JOB)
+    with contextlib.suppress(KeyError), through_exit_stack(lock):
+        [stack] = hand_on_block(lock)
         stack.close()
         raise KeyError
+    assert not client.job(name).get("last_success")
+
+
+def test_an_error_in_a_block_that_a_generator_has_handed_on_may_be_caught(client, name, caplog):
+    with client.lock(name, **JOB) as lock:
+        [stack] = hand_on_block(lock)
+        with contextlib.suppress(KeyError), stack:
+            raise KeyError
+    assert client.job(name).get("last_success")
+    assert not warnings_about(name, caplog)
+
+
+def test_an_inner_block_of_a_task_is_known_although_a_generator_has_run_its_loop(client, name):
+    async def job(entered):
+        async with lockstead.AsyncClient().lock(name, **JOB) as lock:
+            async with lock:
+                entered.set_result(None)
+                await may_leave
+            raise KeyError
+
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        entered, may_leave = loop.create_future(), loop.create_future()
+        task = loop.create_task(job(entered))
+        tuple(loop.run_until_complete(step) for step in [entered])
+        may_leave.set_result(None)
+        with pytest.raises(KeyError):
+            loop.run_until_complete(task)
     assert not client.job(name).get("last_success")
 
 
