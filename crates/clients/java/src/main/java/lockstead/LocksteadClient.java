@@ -246,8 +246,8 @@ public final class LocksteadClient implements AutoCloseable {
    * down, an open guard or {@link FencedLock} only reports a loss. Its lock is renewed until it is
    * ended, or until the JVM exits. If it has an {@code onLost}, or has told its work of the loss,
    * the work may have stopped early. Every way to end it then releases the lock and throws {@link
-   * NotHolderException}. So do {@link Guard#keep} and a job's {@link Guard#done} while their thread
-   * still has such a lock. Other guards and locks end as usual.
+   * NotHolderException}. While such a lock is open, the thread that took it can neither record a
+   * job's success nor keep another lock. Other guards and locks end as usual.
    *
    * <p>A lock from the ShedLock provider or the lock registry reports no loss, and is renewed until
    * it is unlocked, whenever the client is closed. The threads then end with the last such lock.
