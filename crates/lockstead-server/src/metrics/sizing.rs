@@ -2,8 +2,8 @@
 //!
 //! Every node keeps every lock, so all run out of memory together, and again at each start. A 429 is far better.
 //!
-//! The constants are upper bounds on the peaks that `python3 -m tests.bench memory` measures, restarts included. They are
-//! the formula of docs/cluster-reference.md#memory.
+//! The constants cover the peaks that `python3 -m tests.bench memory` measures, restarts included, to within a few percent.
+//! They are the formula of docs/cluster-reference.md#memory.
 
 use std::env;
 
