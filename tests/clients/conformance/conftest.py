@@ -58,6 +58,8 @@ def pytest_pyfunc_call(pyfuncitem: pytest.Function) -> bool:
     try:
         run_of(pyfuncitem).outcome.result()
     except LeftOut as because:
+        # The mark keeps it out of `--skips`, which lists what this machine lacks.
+        pyfuncitem.add_marker("skip")
         pytest.skip(str(because))
     except Missing as missing:
         if os.environ.get("CI"):

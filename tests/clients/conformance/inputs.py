@@ -2,8 +2,10 @@
 
 import socket
 
+import pytest
+
 from tests.clients.conformance.cases import trusting
-from tests.clients.conformance.registry import LeftOut, case, not_for
+from tests.clients.conformance.registry import case, not_for
 from tests.support.expect import FENCE, TOKEN, above, containing, expect
 from tests.support.ports import free_port
 
@@ -49,7 +51,7 @@ def an_endpoint_may_be_an_ipv6_address(t):
     try:
         socket.create_server(("::1", 0), family=socket.AF_INET6).close()
     except OSError:
-        raise LeftOut("this machine has no IPv6") from None
+        pytest.skip("this machine has no IPv6")
     expect(t.client(t.link(listens_at="::1").url)("acquire", name=t.lock()), token=TOKEN)
 
 

@@ -4,7 +4,7 @@ import inspect
 
 
 class LeftOut(Exception):
-    """The case does not apply to this run. It neither passes nor fails."""
+    """The case does not apply to this run, on any machine. It neither passes nor fails."""
 
 
 def case(function):
