@@ -29,9 +29,10 @@ WORK = {
     "python": "open('leads', 'w').close(); threading.Event().wait()",
     "ruby": "File.write('leads', ''); sleep",
 }
-# Work that fails while its other thread goes on. In these languages, such a thread keeps the process alive.
+# Work that fails while another part of it goes on. In these languages, the example's block would release the lock.
 FAILING_WORK = {
     "java": "new Thread(() -> { while (true) java.util.concurrent.locks.LockSupport.park(); }).start(); throw new Error();",
+    "js": "await Promise.all([new Promise(() => setInterval(() => {}, 1000)), Promise.reject(new Error())]);",
     "python": "threading.Thread(target=threading.Event().wait).start(); raise RuntimeError",
 }
 # PHP's work has ended by the time that it prints the exception, so a blocked output does no harm.
@@ -78,12 +79,18 @@ def test_a_leader_stops_at_a_loss_although_its_output_is_blocked(client: str, cl
         assert process.wait(PATIENCE) == (255 if client in STOPS_BY_EXCEPTION else 1)
 
 
-@pytest.mark.parametrize("client", [client for client in CLIENTS if client.values[0] in FAILING_WORK])
-def test_a_leader_that_fails_ends_before_its_lock_is_free(client: str, cluster: Cluster, tmp_path: Path) -> None:
+@pytest.mark.parametrize("output", ["/dev/null", "/dev/full"])
+@pytest.mark.parametrize("client", [client for client in CLIENTS if client.values[0] in ("java", "node", "python")])
+def test_a_leader_that_fails_ends_before_its_lock_is_free(
+    client: str, output: str, cluster: Cluster, tmp_path: Path
+) -> None:
     example = with_work(first_election(client), FAILING_WORK)
     candidate = prepare_java(tmp_path, example) if client == "java" else prepare(tmp_path, example)
     variables = os.environ | candidate.environment | {"LOCKSTEAD_ENDPOINTS": cluster.endpoints}
-    ran = subprocess.run(candidate.command, cwd=candidate.folder, env=variables, timeout=PATIENCE, check=False)
+    with Path(output).open("w") as stderr:
+        ran = subprocess.run(
+            candidate.command, cwd=candidate.folder, env=variables, stderr=stderr, timeout=PATIENCE, check=False
+        )
     assert ran.returncode == 1
     assert cluster.get("leader")["fences"]
 
