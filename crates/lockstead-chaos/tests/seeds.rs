@@ -60,8 +60,8 @@ const OTHERS: [Bug; 9] = [
     bug("ack-before-sync", 60, "--faults kill-all,kill-leader"),
     // The new leader must get requests before its first commit. That is common after a handover, and rare after a kill.
     bug("leads-too-early", 30, "--faults transfer"),
-    // What is given up has to commit late while the term lasts.
-    bug("batch-given-up", 90, "--faults hiccup"),
+    // What is given up has to commit late while the term lasts. No watchers: a stalled read holds back all entries.
+    bug("batch-given-up", 90, "--watchers 0 --faults hiccup"),
     // A deposed leader only answers from its table as long as it has written nothing since it was cut off.
     bug(
         "stale-denial",
