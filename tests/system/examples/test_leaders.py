@@ -31,7 +31,9 @@ WORK = {
 }
 # Work that fails while another part of it goes on. In these languages, the example's block would release the lock.
 FAILING_WORK = {
-    "java": "new Thread(() -> { while (true) java.util.concurrent.locks.LockSupport.park(); }).start(); throw new Error();",
+    "java": "new Thread(() -> { while (true) java.util.concurrent.locks.LockSupport.park(); }).start();"
+    # Java ignores errors of its output, but printing can fail in other ways.
+    " throw new Error() { public String getMessage() { throw new IllegalStateException(); } };",
     "js": "await Promise.all([new Promise(() => setInterval(() => {}, 1000)), Promise.reject(new Error())]);",
     "python": "threading.Thread(target=threading.Event().wait).start(); raise RuntimeError",
 }
