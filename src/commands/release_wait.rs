@@ -9,10 +9,13 @@
 //! 2. A renewal starts the count again. So does a failed or slow read, because the same trouble may delay a renewal.
 //! 3. Trouble that keeps coming back makes the count longer. A proxy may send every third request to a hung node, and then a
 //!    few lucky reads can fall between two renewals. If such trouble lasts, a far longer count allows slow reads.
+//! 4. Probes go with each read, and it counts as slow if one of them is. Alone, the ten reads of one count would miss such a
+//!    node once in sixty times.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::{join, join_all};
 use lockstead_client::api::HolderBody;
 use lockstead_client::{CallError, Freshness, Wait};
 use tokio::time::{Instant, sleep};
@@ -30,6 +33,8 @@ const QUIET_IF_SLOW_MS: u64 = 40_000;
 const READ_INTERVAL: Duration = Duration::from_millis(500);
 /// A slower read counts as unanswered. It is below the second after which a client sends a request again.
 const READ_TIME_MAX: Duration = Duration::from_millis(900);
+/// With the read, these are five requests at once: one for each node, if a proxy takes five nodes in turn.
+const PROBES: usize = 4;
 /// A renewal of at most this age is a better reason to give than a slow read.
 const RENEWAL_AGE_MAX: Duration = Duration::from_secs(10);
 
@@ -49,7 +54,8 @@ pub(super) async fn until_steps_end(owner: Owner<'_>, wait: Wait, api: &ApiArgs)
     let mut renewed_at = None;
     loop {
         let asked = Instant::now();
-        let read = times_left(owner).await;
+        let probes = (0..PROBES).map(|_| owner.client.lock_state(owner.lock, Freshness::Linearizable));
+        let (read, _only_their_time_counts) = join(times_left(owner), join_all(probes)).await;
         let is_slow = asked.elapsed() > READ_TIME_MAX;
         let obstacle = match read {
             Ok(left) => match count.step(left, is_slow) {

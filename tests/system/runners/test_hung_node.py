@@ -1,7 +1,9 @@
-"""`release --owner --wait` behind our nginx.conf, which keeps sending every third request to a node that hangs."""
+"""`release --owner --wait` behind a proxy like our nginx.conf, which keeps sending every third request to a node that hangs."""
 
 import subprocess
-from contextlib import ExitStack
+import threading
+import time
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
@@ -9,9 +11,30 @@ import pytest
 from tests.support.balancers import BALANCERS, Balancer
 from tests.support.cluster import Cluster
 from tests.support.expect import PATIENCE
+from tests.support.link import Link
 
 # Their requests mix, so chance decides which go to the hung node. With fewer pipelines, the steps are rarely unlucky.
 PIPELINES = 12
+
+
+def test_a_hung_node_is_noticed_although_lone_reads_always_miss_it(program: Path, tmp_path: Path) -> None:
+    """No renewal arrives, as if the step's requests took all turns of the hung node that fall between two reads."""
+    with Cluster(1, program, tmp_path / "cluster") as cluster, closing(Link(cluster.leader())) as link:
+        sound_nodes = threading.Semaphore(2)
+
+        def in_turn(request):
+            with ExitStack() as stack:
+                if is_sound := sound_nodes.acquire(blocking=False):
+                    stack.callback(sound_nodes.release)
+                time.sleep(0.3 if is_sound else 2)
+                return link.forward(request)
+
+        link.rule = in_turn
+        cluster.hold("deploy", owner="run")
+        release = [program, "release", "deploy", "--owner=run", "--wait=5s"]
+        variables = cluster.leader().environment() | {"LOCKSTEAD_ENDPOINTS": link.url}
+        assert subprocess.run(release, env=variables, timeout=PATIENCE, check=False).returncode == 69
+        assert cluster.get("deploy")["fences"]
 
 
 @pytest.mark.full
