@@ -76,7 +76,9 @@ def test_a_lock_stays_held_through_restarts_a_lost_volume_and_scaling(cluster):
             new = ssl.PEM_cert_to_DER_cert(cluster.secret("node")["tls.crt"].decode())
             addresses = unmoved.values()
             wait_for("the new certificate", lambda: all(served_certificate(cluster, it) == new for it in addresses))
-    assert {end.code for end in cluster.node_exits()} == {0, REMOVED}
+    # The kubelet starts a removed node again, and its SIGTERM may come while that node is ending.
+    codes = {end.code for end in cluster.node_exits() if end.code != 143 or int(end.pod[-1]) in founders}
+    assert codes == {0, REMOVED}
 
 
 def test_a_pod_that_joins_after_the_first_hook_is_removed_by_the_second(cluster):
