@@ -11,6 +11,8 @@ import (
 
 const (
 	renewalsAtOnceMax = 32
+	// briskMax is how many renewals are brisk at a time, since each of their tries takes a file descriptor.
+	briskMax = 8
 	// warningGap is the shortest time between two warnings about failing renewals, however many locks there are.
 	warningGap = 10 * time.Second
 )
@@ -137,7 +139,7 @@ func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
 		}
 		var ctx context.Context
 		ctx, h.stopRenewal = context.WithCancel(context.Background())
-		go r.renew(ctx, h, grace<<min(h.failedTurns, 2), h.failedNode)
+		go r.renew(ctx, h, grace<<min(h.failedTurns, 2), h.failedNode, r.inFlight < briskMax)
 	}
 	r.wakeAt, r.isRunning = r.nextStep(), r.deadlines.len > 0
 	return r.wakeAt, r.isRunning
@@ -145,8 +147,9 @@ func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
 
 // renew renews one hold. After its turn the hold goes to the back of the queue, so that stuck renewals make room for
 // others. The next turn is longer, in case the link is only slow. failedNode, if any, is asked last.
-func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failedNode *node) {
+func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failedNode *node, mayBeBrisk bool) {
 	t := h.whileHeld(renewRequest(h.renewalBody()), turn)
+	t.isBrisk = mayBeBrisk && len(r.client.nodes.given) == 1
 	if failedNode != nil {
 		t.visit(failedNode).startedAt = t.start
 	}

@@ -16,7 +16,9 @@ const (
 	grace = 6 * time.Second
 	// extraTriesMax is how many tries of a call may be open in addition to one for each node.
 	extraTriesMax = 2
-	pauseMin      = 50 * time.Millisecond
+	// briskTries is how many more a brisk call may have. Its pace halves after them, so that a late answer still finds its try.
+	briskTries = 6
+	pauseMin   = 50 * time.Millisecond
 )
 
 // budget is the time that a caller has.
@@ -47,6 +49,7 @@ type tries struct {
 	budget
 	patience   time.Duration      // after how much silence the next try starts, at first
 	hasLock    bool               // The caller holds a lock, so it goes on whatever answers.
+	isBrisk    bool               // It sends more copies to the only endpoint, where any of them may lead to a dead host.
 	mayCombine bool               // Copies without a wait may go in batches. Of a renewal, only the first one does.
 	triesFirst bool               // Copies of an acquire don't wait until one has found the lock held.
 	isInCrowd  bool               // Many other acquires are open.
@@ -71,6 +74,7 @@ type visit struct {
 	startedAt time.Duration // of the newest try here
 	readyAt   time.Duration // no further try starts here before this
 	patience  time.Duration
+	slowTries int
 	pause     time.Duration
 	trouble   *Error // of the last try here that failed or was slow
 }
@@ -239,7 +243,7 @@ func (t *tries) inTheWay(n *node) *try {
 			extra++
 		}
 	}
-	if extra < extraTriesMax {
+	if extra < extraTriesMax || t.isBrisk && extra < extraTriesMax+briskTries {
 		return nil
 	}
 	return oldest[n]
@@ -389,7 +393,9 @@ func (t *tries) noteTrouble(x *try, trouble *Error) {
 	}
 	v := t.visit(x.node)
 	if v.trouble = trouble; trouble.Kind == nil { // It is only slow.
-		v.patience = min(2*v.patience, grace)
+		if v.slowTries++; !t.isBrisk || x.node.isHint || v.slowTries == briskTries+1 {
+			v.patience = min(2*v.patience, grace)
+		}
 	}
 	path, _, _ := strings.Cut(x.path, "?")
 	attributes := []any{"node", x.node.address, "path", path, "trouble", trouble.Message}

@@ -51,6 +51,8 @@ const { addAbortAction, removeAbortAction } = require("./signals.js");
  * @property {number} [timeout] default: that of the client
  * @property {number} [patience] the silence after which the next try starts
  * @property {boolean} [persists] it goes on even if the endpoints look wrong
+ * @property {boolean} [isBrisk] it sends more copies to a single endpoint, where
+ *   any of them may lead to a dead host
  * @property {boolean} [isRecent] an older node answers `not_found` to its path
  * @property {boolean} [mustBeValid] a renewal that has run out is no answer
  * @property {Json} [done] the answer if another try has ended the lock
@@ -93,6 +95,9 @@ const BRIEF_POLL = 5;
 const OLDER_WAIT_MAX = 50_000;
 const HELD_CODES = ["held", "done", "already_done"];
 const EXTRA_TRIES_MAX = 2;
+// How many more tries a brisk call may have open. Its pace halves after them, so
+// that a late answer still finds its try.
+const BRISK_TRIES = 6;
 
 class Call {
   /** @type {Promise<Reply>} */
@@ -272,7 +277,7 @@ class Call {
       // Whatever has silenced that connection may have hit the idle ones too,
       // unless one of them has been answered since.
       if (address.answeredAt < earlier[0].started) address.closeIdle();
-      if (this.#extraTries >= EXTRA_TRIES_MAX) this.#close(earlier[0]);
+      if (this.#isFull) this.#close(earlier[0]);
     }
     this.#start(address);
     // A second try at a silent address must not hold up the other addresses.
@@ -283,9 +288,15 @@ class Call {
     }
   }
 
-  get #extraTries() {
+  get #isBrisk() {
+    return this.#options.isBrisk && this.#cluster.addresses.given.length === 1;
+  }
+
+  /** Whether no address may get a second try beside an open one. */
+  get #isFull() {
     const addresses = Array.from(this.#open, (one) => one.address);
-    return addresses.length - new Set(addresses).size;
+    const extra = addresses.length - new Set(addresses).size;
+    return extra >= EXTRA_TRIES_MAX + (this.#isBrisk ? BRISK_TRIES : 0);
   }
 
   /** @param {Address} address */
@@ -294,7 +305,7 @@ class Call {
     const there = [...this.#open].filter((one) => one.address === address);
     if (there.length === 0) return true;
     if (there.some((one) => one.age === "young")) return false;
-    return this.#extraTries < EXTRA_TRIES_MAX || there[0].age === "stale";
+    return !this.#isFull || there[0].age === "stale";
   }
 
   #pauseRound() {
@@ -412,7 +423,10 @@ class Call {
     const { address, exchange, timers } = attempt;
     const { patience = PATIENCE, background } = this.#options;
     const slowTries = this.#slowTries.get(address) ?? 0;
-    const delay = Math.min(patience * 2 ** slowTries, STALE);
+    const doublings = this.#isBrisk
+      ? Number(slowTries > BRISK_TRIES)
+      : slowTries;
+    const delay = Math.min(patience * 2 ** doublings, STALE);
     const onStale = () => {
       attempt.age = "stale";
       // A connecting socket keeps the program running, even after unref().

@@ -19,6 +19,9 @@ const IN_FLIGHT = 16;
 // stuck renewals, a slow link or a blocked event loop don't starve it.
 const OVERDUE = 100;
 const IN_FLIGHT_MAX = 256;
+// Only this many renewals are brisk at a time, since each of their tries takes a
+// file descriptor.
+const BRISK_MAX = 8;
 // Timers stand still while the machine is suspended.
 const SLEEP_MAX = 1_000;
 const WARNING_INTERVAL = 30_000;
@@ -190,6 +193,7 @@ class Renewer {
       timeout: lease.deadline - time,
       patience: lease.patience,
       persists: true,
+      isBrisk: this.#calls.size < BRISK_MAX,
       mustBeValid: true,
       background: true,
       onTrouble: (trouble) => this.#note(lease, trouble),

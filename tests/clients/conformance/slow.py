@@ -5,8 +5,9 @@ import threading
 import time
 
 from tests.clients.conformance.answers import ACQUIRE, RELEASE
+from tests.clients.conformance.batches import TTL, outlast_the_ttl
 from tests.clients.conformance.cases import trusting
-from tests.clients.conformance.registry import case, not_for
+from tests.clients.conformance.registry import case, needs_a_lasting_client, needs_background_renewals, not_for
 from tests.support.expect import FENCE, TOKEN, above, between, eventually, expect
 
 # Seconds. Clients start a second try after one.
@@ -55,6 +56,64 @@ def a_second_try_goes_on_a_new_connection_if_the_only_address_swallows_the_first
     link.spoil_answer_to(RELEASE, lambda request, _: request.never_answer())
     expect(client("release", name=lock, token=token))
     expect(t.cluster.get(lock), fences=[])
+
+
+def keep_lock_through_swallowed_renewals(t, count, ttl):
+    """A Kubernetes Service leads a third of all connections to a dead host, until it notices that."""
+    link, lock, unlucky = t.link(), t.lock(), threading.Semaphore(count)
+
+    def swallow(request):
+        return request.never_answer() if request.renewed and unlucky.acquire(blocking=False) else link.forward(request)
+
+    guard = t.client(link.url)
+    expect(guard("lock", name=lock, ttl=ttl), fence=FENCE)
+    link.rule = swallow
+    expect(guard("lost", name=lock, within=ttl + 1), lost=False)
+    expect({"fewer_were_sent": unlucky.acquire(blocking=False)}, fewer_were_sent=False)
+
+
+@case
+def a_guard_keeps_a_short_lock_if_the_only_address_swallows_three_renewals(t):
+    keep_lock_through_swallowed_renewals(t, 3, ttl=9)
+
+
+@case
+def a_guard_keeps_its_lock_if_the_only_address_swallows_seven_renewals(t):
+    keep_lock_through_swallowed_renewals(t, 7, ttl=24)
+
+
+@case
+@needs_a_lasting_client
+@needs_background_renewals
+def guards_keep_their_locks_if_the_only_address_swallows_three_renewals_of_each(t):
+    link, prefix, sent = t.link(), f"{t.lock()}/", []
+
+    def swallow(request):
+        sent.extend(request.renewed)
+        is_unlucky = any(sent.count(name) <= 3 for name in request.renewed)
+        return request.never_answer() if is_unlucky else link.forward(request)
+
+    client = t.client(link.url)
+    expect(client("lock_many", prefix=prefix, count=4, ttl=TTL))
+    taken, link.rule = time.monotonic(), swallow
+    outlast_the_ttl(t, client, prefix, 4, taken)
+
+
+@case
+@not_for("java", because="it closes each renewal after six seconds")
+def a_guard_keeps_its_lock_if_the_only_address_answers_after_eight_seconds(t):
+    """More copies must not mean that each is closed before its answer."""
+    link, lock = t.link(), t.lock()
+
+    def answer_late(request):
+        response = link.forward(request)
+        time.sleep(8 if request.renewed else 0)
+        return response
+
+    guard = t.client(link.url)
+    expect(guard("lock", name=lock, ttl=28), fence=FENCE)
+    link.rule = answer_late
+    expect(guard("lost", name=lock, within=29), lost=False)
 
 
 @case

@@ -44,7 +44,8 @@ final class Call
     ) {
         $this->process = new Process();
         $this->transport = $cluster->borrowTransport();
-        $this->schedule = new Schedule($cluster->nodes, $request->patience);
+        $isBrisk = $request->isOfGuard && count($cluster->nodes->givenUrls()) === 1;
+        $this->schedule = new Schedule($cluster->nodes, $request->patience, $isBrisk);
         $this->troubles = new Troubles($cluster);
         $this->key = $cluster->keys->first();
     }
@@ -168,7 +169,7 @@ final class Call
     private function makeRoom(): bool
     {
         $oldest = array_values($this->open)[0] ?? null;
-        if ($oldest === null || count($this->open) < count($this->cluster->nodes->inOrder()) + 2) {
+        if ($oldest === null || count($this->open) < $this->schedule->room()) {
             return true;
         }
         $isOld = Clock::now() - $oldest->sent > Schedule::PATIENCE_SECONDS_MAX;

@@ -16,6 +16,8 @@ final class Schedule
 {
     /** Nodes give up after 5 s, so a try that is older than this is unlikely to be answered. */
     public const PATIENCE_SECONDS_MAX = 6.0;
+    /** How many more tries a brisk call may have open. Its pace halves after them, so that a late answer finds its try. */
+    private const BRISK_TRIES = 4;
 
     /** @var list<Address> the addresses that have not had their turn in this round */
     private array $round;
@@ -25,9 +27,19 @@ final class Schedule
     private float $pauseEnds = 0.0;
     private float $patienceEnds = 0.0;
 
-    public function __construct(private readonly Nodes $nodes, private readonly float $patience)
-    {
+    /** @param bool $isBrisk it sends more copies to the only endpoint, where any of them may lead to a dead host */
+    public function __construct(
+        private readonly Nodes $nodes,
+        private readonly float $patience,
+        private readonly bool $isBrisk,
+    ) {
         $this->round = $nodes->inOrder();
+    }
+
+    /** How many tries may be open. */
+    public function room(): int
+    {
+        return count($this->nodes->inOrder()) + 2 + ($this->isBrisk ? self::BRISK_TRIES : 0);
     }
 
     /** When next() may have an address again. */
@@ -89,8 +101,9 @@ final class Schedule
         $this->restEnds[$node->url] = Clock::now() + $rest;
     }
 
-    private function delay(int $doublings): float
+    private function delay(int $others): float
     {
+        $doublings = $this->isBrisk ? (int) ($others > self::BRISK_TRIES) : $others;
         return min($this->patience * 2 ** $doublings, self::PATIENCE_SECONDS_MAX);
     }
 }

@@ -40,6 +40,8 @@ SLOW = 1.0
 # A node that works answers within this, even if it has no leader.
 ANSWER_MAX = 6.0
 PAUSE_MIN = 0.05
+# How many more tries a brisk call may have open. Its pace halves after them, so that a late answer still finds its try.
+BRISK_TRIES = 4
 # How often a try looks whether its name has been resolved.
 LOOKUP_POLL = 0.005
 SILENT = Trouble(Fault.PASSING, "timed out")
@@ -96,6 +98,7 @@ class Ask:
     For a lock that is held, give its `ttl`. Tries then follow each other faster, and nothing ends them early.
     `on_trouble` gets the `troubles` after each try that fails or is slow. An acquire that `tries_first` doesn't
     wait, and leaves the wait of its budget to another `Ask`. One that `is_in_crowd` has many others open beside it.
+    One that `is_brisk` sends more copies to a single endpoint, where any of them may lead to a dead host.
     """
 
     def __init__(
@@ -109,6 +112,7 @@ class Ask:
         slow: float = SLOW,
         tries_first: bool = False,
         is_in_crowd: bool = False,
+        is_brisk: bool = False,
         caller_holds: str = "",
         on_trouble: Callable[[str], None] | None = None,
     ) -> None:
@@ -118,6 +122,7 @@ class Ask:
         self._slow = slow if ttl is None else min(slow, ttl / 8)
         self._tries_first = tries_first
         self._is_in_crowd = is_in_crowd
+        self._is_brisk = is_brisk and len(cluster.endpoints) == 1
         self._caller_holds = caller_holds
         # Since when its tries get no file descriptor.
         self._starved_at = math.inf
@@ -383,7 +388,7 @@ class Ask:
             return math.inf
         addresses = self._cluster.addresses()
         due = max(self._next_start, min(self._not_before.get(address, -math.inf) for address in addresses))
-        is_full = len(self._tries) >= len(addresses) + 2
+        is_full = len(self._tries) >= len(addresses) + 2 + (BRISK_TRIES if self._is_brisk else 0)
         if is_full:
             due = max(due, self._tries[0].exchange.moved + ANSWER_MAX)
         if now() < due:
@@ -414,7 +419,8 @@ class Ask:
 
         exchange = Exchange(cluster.pool, address, request, may_reuse=not is_suspect, spares=spares)
         # Further copies come ever more slowly, but silent nodes don't delay the first try at another.
-        delay = min(self._slow * 2 ** len(self._tries), ANSWER_MAX)
+        doublings = int(len(self._tries) > BRISK_TRIES) if self._is_brisk else len(self._tries)
+        delay = min(self._slow * 2**doublings, ANSWER_MAX)
         is_last = self._last_start.keys() | {address} >= set(cluster.unranked())
         self._not_before[address] = started + delay
         self._next_start = started + (delay if is_last else self._slow)

@@ -25,6 +25,8 @@ from .errors import Error, NotHolder, Refused, Unavailable
 # Renewals and batches under way. Slow ones count only for the second limit, so that they don't hold up the others.
 PROMPT_MAX = 32
 UNDER_WAY_MAX = 64
+# Only this many renewals are brisk at a time, since each of their tries takes a file descriptor.
+BRISK_MAX = 8
 # A renewal may start this much early, together with others. That saves waking up for each.
 EARLY_MAX = 0.05
 # A renewal joins a batch up to this share of its TTL early, so that locks get into step.
@@ -191,7 +193,8 @@ class Renewer:
 
     def _renew(self, hold: Hold) -> Steps[None]:
         budget = Budget.of(hold.deadline - now())
-        ask = Ask(self._cluster, RENEW, hold.renewal, budget, ttl=hold.ttl)
+        is_brisk = sum(job.hold is not None for job in self._jobs) <= BRISK_MAX
+        ask = Ask(self._cluster, RENEW, hold.renewal, budget, ttl=hold.ttl, is_brisk=is_brisk)
         hold.trouble = ask.troubles
         try:
             reply = yield from ask.run()

@@ -12,6 +12,8 @@ module Lockstead
     GRACE = 6
     # For how long new tries are started once the program has ended, in seconds.
     EXIT_MAX = 3
+    # How many more tries a brisk call may have open. Its pace halves after them, so that a late answer finds its try.
+    BRISK_TRIES = 4
     KEY_REFUSED = %w[unauthenticated forbidden].freeze
 
     # The open tries, the oldest first.
@@ -20,9 +22,9 @@ module Lockstead
     # No try begins after +give_up+, except the first. After +patience+ seconds without an answer the next node is
     # asked. +pause+ is the first pause between rounds. A +persistent+ call goes on even if every address is wrong.
     # The tries run on +workers+, or each in a new thread. +on_trouble+ gets +trouble+ after each try that fails or is
-    # slow.
+    # slow. A +brisk+ call sends more copies to the only endpoint, where any of them may lead to a dead host.
     def initialize(cluster, request, bell, give_up: Lockstead.now + cluster.timeout, patience: 1, pause: 0.05,
-                   persistent: false, workers: nil, on_trouble: nil)
+                   persistent: false, brisk: false, workers: nil, on_trouble: nil)
       @cluster = cluster
       @request = request
       @bell = bell
@@ -30,6 +32,7 @@ module Lockstead
       @patience = patience
       @pause = [pause, patience].min
       @persistent = persistent
+      @brisk = brisk
       @workers = workers
       @on_trouble = on_trouble
       @started = @next_at = Lockstead.now
@@ -279,9 +282,8 @@ module Lockstead
       start(node, now) unless @crowded
     end
 
-    def room?(now) = @tries.size < @cluster.endpoints.size + 2 || close_overdue_try(now)
+    def room?(now) = @tries.size < @cluster.endpoints.size + 2 + (@brisk ? BRISK_TRIES : 0) || close_overdue_try(now)
 
-    # The time before another try at the same node doubles with each one that is open there.
     def next_node(now)
       leader = @cluster.healthy_leader unless @latest
       return leader if leader
@@ -290,8 +292,15 @@ module Lockstead
         next false if @asked.include?(node) || now < @rests_until.fetch(node, now)
 
         open = @tries.select { |try| try.node == node }
-        open.empty? || now - open.last.started >= [@patience * (2**(open.size - 1)), GRACE].min
+        open.empty? || now - open.last.started >= delay(open.size - 1)
       end
+    end
+
+    # The time before another try at the same node doubles with each of the +others+ that are open there.
+    def delay(others)
+      return @patience * (others > BRISK_TRIES ? 2 : 1) if @brisk
+
+      [@patience * (2**others), GRACE].min
     end
 
     # Returns the first node of the new round, or nil if the round begins with a pause.

@@ -15,6 +15,8 @@ module Lockstead
     BATCHES_MAX = 5
     # How many further tries there are beside slow ones. No node gets them all, because it may hang too.
     EXTRA_TRIES_MAX = 4
+    # Renewals are brisk only up to this many locks. The tries of more would close each other before a late answer.
+    BRISK_LOCKS_MAX = 2
     # The shortest time between two warnings about failing renewals, in seconds.
     WARNING_INTERVAL = 10
     # The pause after an unexpected exception, such as a NoMemoryError, in seconds.
@@ -108,7 +110,9 @@ module Lockstead
       end
     end
 
-    def full? = @calls.size + @batches.size >= RENEWALS_MAX
+    def full? = @calls.size + @batches.size + [extra_tries.size - EXTRA_TRIES_MAX, 0].max >= RENEWALS_MAX
+    def extra_tries = @calls.values.flat_map { |call| call.tries.drop(1) }
+    def lock_count = @mutex.synchronize { @leases.size }
     def due?(now) = @mutex.synchronize { @queue.due?(now) }
 
     # Starts the renewals that are due, as many as there is room for.
@@ -146,7 +150,8 @@ module Lockstead
     def start(lease, workers)
       patience = lease.patience
       call = Call.new(@cluster, lease.renew_request, @bell,
-                      give_up: Float::INFINITY, patience:, pause: patience / 4.0, persistent: true, workers:)
+                      give_up: Float::INFINITY, patience:, pause: patience / 4.0, persistent: true, workers:,
+                      brisk: @cluster.endpoints.one? && lock_count <= BRISK_LOCKS_MAX)
       @calls[lease] = call
       advance(lease, call)
     end
@@ -179,10 +184,18 @@ module Lockstead
     end
 
     def room_at?(node)
-      extra = @calls.values.flat_map { |call| call.tries.drop(1) }
-      return true if extra.size < EXTRA_TRIES_MAX && extra.count { |try| try.node == node } < EXTRA_TRIES_MAX - 1
+      extra = extra_tries
+      limit = EXTRA_TRIES_MAX + spare_places
+      return true if extra.size < limit && extra.count { |try| try.node == node } < limit - 1
 
       @calls.each_value.any? { |call| call.tries.size > 1 && call.close_overdue_try(Lockstead.now) }
+    end
+
+    # With one endpoint, further tries also get the places that no lock needs.
+    # More than a few locks would be crowded out of their own places.
+    def spare_places
+      locks = lock_count
+      @cluster.endpoints.one? && locks <= RENEWALS_MAX - BATCHES_MAX ? RENEWALS_MAX - @batches.size - locks : 0
     end
 
     def settle(lease, answer)
