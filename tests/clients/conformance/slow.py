@@ -9,6 +9,7 @@ from tests.clients.conformance.batches import TTL, outlast_the_ttl
 from tests.clients.conformance.cases import trusting
 from tests.clients.conformance.registry import case, needs_a_lasting_client, needs_background_renewals, not_for
 from tests.support.expect import FENCE, TOKEN, above, between, eventually, expect
+from tests.support.languages import LANGUAGES
 
 # Seconds. Clients start a second try after one.
 SLOW = 1.5
@@ -97,6 +98,23 @@ def guards_keep_their_locks_if_the_only_address_swallows_three_renewals_of_each(
     expect(client("lock_many", prefix=prefix, count=4, ttl=TTL))
     taken, link.rule = time.monotonic(), swallow
     outlast_the_ttl(t, client, prefix, 4, taken)
+
+
+@case
+@not_for("cli", *(set(LANGUAGES) - {"ruby"}), because="only Ruby is too short of threads for more connections")
+def guards_share_the_one_connection_that_works(t):
+    link, prefix, connections = t.link(), f"{t.lock()}/", []
+
+    def swallow(request):
+        if request.renewed and request.client not in connections:
+            connections.append(request.client)
+        is_unlucky = request.renewed and connections.index(request.client) != 1
+        return request.never_answer() if is_unlucky else link.forward(request)
+
+    client = t.client(link.url)
+    expect(client("lock_many", prefix=prefix, count=2, ttl=TTL))
+    taken, link.rule = time.monotonic(), swallow
+    outlast_the_ttl(t, client, prefix, 2, taken)
 
 
 @case

@@ -322,11 +322,15 @@ module Lockstead
       @hint_wanted = @cluster.proven_hint.nil?
     end
 
+    # A silence has closed the idle connections, except those that were answered since. Behind one address these lead to
+    # a live host, whereas a new one may not.
+    def trusts_idle? = @persistent && @cluster.endpoints.one? && @slow.include?(@latest)
+
     def start(node, now)
       # All endpoints have just failed others, such as this renewal's batch.
       want_hint if @persistent && @latest.nil? && node.avoided?
       @request.plan&.borrowing = @starved_at && @cluster.borrow?(@starved_at)
-      fresh = @tries.any? { |try| try.node == node }
+      fresh = @tries.any? { |try| try.node == node } && !trusts_idle?
       @latest = Try.new(@cluster, node, @request, @bell, fresh:, workers: @workers)
       @tries << @latest
       @asked << node
