@@ -118,6 +118,25 @@ def guards_share_the_one_connection_that_works(t):
 
 
 @case
+@not_for("cli", *(set(LANGUAGES) - {"ruby"}), because="only Ruby puts a copy on a used connection")
+def a_guard_leaves_connections_to_a_node_without_a_leader(t):
+    link, lock, connections = t.link(), t.lock(), []
+
+    def fail_late(request):
+        if request.renewed and request.client not in connections:
+            connections.append(request.client)
+        if not request.renewed or connections.index(request.client) >= 2:
+            return link.forward(request)
+        time.sleep(SLOW)
+        return link.error(503, code="unavailable", message="no leader")
+
+    guard = t.client(link.url)
+    expect(guard("lock", name=lock, ttl=TTL), fence=FENCE)
+    link.rule = fail_late
+    expect(guard("lost", name=lock, within=TTL + 1), lost=False)
+
+
+@case
 @not_for("java", because="it closes each renewal after six seconds")
 def a_guard_keeps_its_lock_if_the_only_address_answers_after_eight_seconds(t):
     """More copies must not mean that each is closed before its answer."""

@@ -278,9 +278,12 @@ module Lockstead
       @again = nil
       return unless node
 
-      @crowded = @tries.any? && !(room?(now) && (!block_given? || yield(node)))
+      @crowded = @tries.any? && !((first_at_hint?(node) || room?(now)) && (!block_given? || yield(node)))
       start(node, now) unless @crowded
     end
+
+    # The tries that hang at the only endpoint must not keep the leader from being asked.
+    def first_at_hint?(node) = persists_at_one_endpoint? && !@cluster.given?(node) && @tries.none? { _1.node == node }
 
     def room?(now) = @tries.size < @cluster.endpoints.size + 2 + (@brisk ? BRISK_TRIES : 0) || close_overdue_try(now)
 
@@ -322,15 +325,17 @@ module Lockstead
       @hint_wanted = @cluster.proven_hint.nil?
     end
 
-    # A silence has closed the idle connections, except those that were answered since. Behind one address these lead to
-    # a live host, whereas a new one may not.
-    def trusts_idle? = @persistent && @cluster.endpoints.one? && @slow.include?(@latest)
+    # A silence has closed the idle connections, except those that were answered since. If such an answer has decided a
+    # call, its connection leads to a node that works, whereas a new one may not.
+    def trusts_idle?(node) = persists_at_one_endpoint? && @slow.include?(@latest) && node.answered_at > @latest.started
+
+    def persists_at_one_endpoint? = @persistent && @cluster.endpoints.one?
 
     def start(node, now)
       # All endpoints have just failed others, such as this renewal's batch.
       want_hint if @persistent && @latest.nil? && node.avoided?
       @request.plan&.borrowing = @starved_at && @cluster.borrow?(@starved_at)
-      fresh = @tries.any? { |try| try.node == node } && !trusts_idle?
+      fresh = @tries.any? { |try| try.node == node } && !trusts_idle?(node)
       @latest = Try.new(@cluster, node, @request, @bell, fresh:, workers: @workers)
       @tries << @latest
       @asked << node
