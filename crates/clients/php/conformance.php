@@ -158,14 +158,18 @@ $answer = static function (array $request) use ($client, $second, &$locks, &$cro
         case 'cancel':
             unset($options['after']);
             // PHP's own alarm counts whole seconds.
-            pcntl_signal(SIGCHLD, static function (): never {
-                throw new OverflowException();
+            $granted = null;
+            pcntl_signal(SIGCHLD, static function () use (&$granted): void {
+                if ($granted === null) {
+                    throw new OverflowException();
+                }
             });
             $pipes = [];
             $timer = proc_open(['sleep', (string) $request['after']], [], $pipes);
             try {
-                $locks[$guard] = isset($options['pool']) ? $taker->lockAnyOf(...$options) : $taker->lock(...$options);
-                return ['fence' => $locks[$guard]->fence];
+                $granted = isset($options['pool']) ? $taker->lockAnyOf(...$options) : $taker->lock(...$options);
+                $locks[$guard] = $granted;
+                return ['fence' => $granted->fence];
             } catch (OverflowException) {
                 return ['cancelled' => true];
             } finally {
