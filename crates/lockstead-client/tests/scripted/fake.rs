@@ -8,7 +8,7 @@ use std::time::Duration;
 use lockstead_client::Endpoint;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Notify, Semaphore, watch};
 
 /// What the node does with one request.
@@ -196,10 +196,11 @@ pub(crate) async fn until(is_true: impl Fn() -> bool) {
     tokio::time::timeout(Duration::from_secs(30), polling).await.unwrap();
 }
 
-/// An address where nobody listens.
-pub(crate) async fn nobody() -> Endpoint {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    listener.local_addr().unwrap().to_string().parse().unwrap()
+/// An address where nobody listens. Its port stays bound, or the system could give it to the node of another test.
+pub(crate) fn nobody() -> Endpoint {
+    let socket = Box::leak(Box::new(TcpSocket::new_v4().unwrap()));
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    socket.local_addr().unwrap().to_string().parse().unwrap()
 }
 
 async fn serve(listener: TcpListener, state: Arc<State>) {

@@ -109,7 +109,7 @@ async fn the_leader_named_by_an_answer_is_asked_next() {
 
 #[tokio::test]
 async fn a_dead_leader_is_left_for_the_other_endpoints() {
-    let dead = nobody().await;
+    let dead = nobody();
     let named = Step::Say(200, GRANT.to_owned(), Some(dead.to_string()));
     let node = FakeNode::start(vec![named, say(200, GRANT)]).await;
     let client = client(&[&node.endpoint]);
@@ -169,7 +169,7 @@ async fn a_lease_counts_from_the_try_that_was_answered() {
 #[tokio::test]
 async fn what_cannot_be_found_out_says_why() {
     let short = Duration::from_millis(200);
-    let dead = nobody().await;
+    let dead = nobody();
     let unreachable = client_with(&[&dead], short).acquire(&acquire(Wait::No)).await;
     assert!(matches!(unreachable, Err(CallError::Unreachable { .. })), "{unreachable:?}");
 
@@ -285,7 +285,7 @@ async fn what_is_no_node_is_passed_over() {
 #[tokio::test]
 async fn what_is_no_node_is_named_even_if_nobody_answers_at_the_other_endpoints() {
     let odd = FakeNode::start_stranger(404, "<html>").await;
-    let dead = nobody().await;
+    let dead = nobody();
     let asked = client_with(&[&odd.endpoint, &dead], Duration::from_millis(200)).get("l", Freshness::Stale).await;
     let Err(CallError::NotUnderstood { endpoint, .. }) = asked else { panic!("{asked:?}") };
     assert_eq!(endpoint, odd.endpoint.to_string());

@@ -177,7 +177,7 @@ async fn a_change_of_the_members_is_sent_again_only_if_it_surely_changed_nothing
 
 #[tokio::test]
 async fn the_error_says_what_was_wrong_with_each_node() {
-    let (silent, dead) = (FakeNode::start_hanging().await, nobody().await);
+    let (silent, dead) = (FakeNode::start_hanging().await, nobody());
     let leaderless = FakeNode::start((0..50).map(|_| error_after(Duration::ZERO, 503, "no_leader")).collect()).await;
     let endpoints = [&silent.endpoint, &dead, &leaderless.endpoint];
     let asked = client_with(&endpoints, Duration::from_millis(1_500)).get("l", Freshness::Linearizable).await;
