@@ -37,7 +37,7 @@ class Listener:
                 client.shutdown(socket.SHUT_RDWR)
 
     def close(self):
-        """Ends all connections, and takes no more."""
+        """Ends all connections, and takes no more. Unless its port is a `free_port`, another test may get that now."""
         with suppress(OSError):
             self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
@@ -116,12 +116,12 @@ class Link(Listener):
     With `level=3` it refuses what is newer, as a node of that level does, or as one does that `knows_later_levels`.
     """
 
-    def __init__(self, node, listens_at=LOOPBACK, prefix="", leader=None, level=None, knows_later_levels=False):
+    def __init__(self, node, listens_at=LOOPBACK, prefix="", leader=None, level=None, knows_later_levels=False, port=0):
         self.level, self.knows_later_levels = level, knows_later_levels
         self.prefix, self.leader, self.cluster_id = prefix, leader, node.cluster_id
         self.rule, self.requests = self.forward, []
         self.lost = self.refused = self.shortened = 0
-        super().__init__(node, listens_at)
+        super().__init__(node, listens_at, port)
         self.url += prefix
 
     def forward(self, request, is_deaf=False):

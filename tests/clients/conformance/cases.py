@@ -502,7 +502,7 @@ def a_cluster_that_grants_nothing_after_a_restore_is_no_other_holder(t):
 @needs_a_lasting_client
 def a_node_of_another_cluster_is_not_asked_for_locks(t):
     # A client stays with the first cluster that answers, so that has to be the one whose node is never killed.
-    lock, link = t.lock(), t.link(t.stranger.nodes[0])
+    lock, link = t.lock(), t.link(t.stranger.nodes[0], port=free_port())
     client = t.client(f"{link.url},{t.cluster.endpoints}")
     expect(client("acquire", name=f"{lock}/1"), token=TOKEN)
     link.close()
@@ -595,7 +595,7 @@ def only_a_ca_of_its_own_makes_a_client_follow_the_leader_to_an_address_it_was_n
     everybody_s_ca = {"LOCKSTEAD_KEY": own_ca["LOCKSTEAD_KEY"], "SSL_CERT_FILE": own_ca["LOCKSTEAD_CA"]}
     everybody_s_ca["NODE_EXTRA_CA_CERTS"] = everybody_s_ca["SSL_CERT_FILE"]
     for environment, error in (own_ca, None), (everybody_s_ca, "unavailable"):
-        link = t.tunnel(t.secured.nodes[0])
+        link = t.tunnel(t.secured.nodes[0], port=free_port())
         client = t.client(link.url, **environment)
         token = client("acquire", name=t.lock())["token"]
         link.close()

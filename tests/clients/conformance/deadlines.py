@@ -8,6 +8,7 @@ from tests.clients.conformance.registry import case, needs_a_lasting_client
 from tests.support.expect import FENCE, between, eventually, expect
 from tests.support.link import Hole
 from tests.support.messages import Request
+from tests.support.ports import free_port
 
 # Below the second after which a client asks another node too.
 DEADLINE = 0.8
@@ -17,7 +18,7 @@ LONG_PAUSE = 5.5
 
 def client_of_a_leader(t, **settings):
     """The client prefers the first link. The other one names no leader."""
-    leader = t.link()
+    leader = t.link(port=free_port())
     leader.leader = leader.url
     other = t.link()
     client = t.client(f"{leader.url},{other.url}", **settings)

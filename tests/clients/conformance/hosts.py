@@ -15,6 +15,7 @@ from tests.clients.conformance.registry import case, not_for
 from tests.clients.conformance.setting import Setting
 from tests.support.expect import FENCE, above, between, eventually, expect
 from tests.support.messages import Request, Response
+from tests.support.ports import free_port
 
 # So many callers of one client may wait for one lock at the nodes.
 WAITERS_MAX = 128
@@ -61,9 +62,8 @@ def callers_that_block_their_event_loop_are_not_turned_away(t):
 @needs_many_callers
 @needs_an_event_loop
 def callers_that_block_their_event_loop_outlast_a_dead_node_and_a_failover(t: Setting) -> None:
-    dead, link = t.link(), t.link()
-    dead.close()
-    client = t.client(f"{dead.url},{link.url}", timeout=15)
+    dead, link = f"http://127.0.0.1:{free_port()}", t.link()
+    client = t.client(f"{dead},{link.url}", timeout=15)
     expect(client("get", name=t.lock()), fences=[])
     client.begin("burst", prefix=f"{t.lock()}/", count=400, block=0.1, ttl=300)
     # By then the callers have blocked the loop for longer than the timeout.

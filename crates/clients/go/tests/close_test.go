@@ -42,12 +42,15 @@ func TestCloseLeavesNoGoroutine(t *testing.T) {
 func TestCloseEndsTheRepeatsOfAnUnansweredRelease(t *testing.T) {
 	t.Parallel()
 	table := newCluster()
-	node := serve(t, table.answer)
-	client := connect(t, node.URL)
+	client := connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op == "release" {
+			panic(http.ErrAbortHandler)
+		}
+		table.answer(w, r)
+	}).URL)
 	client.Timeout = time.Second
 	expectNoGoroutineLeft(t, func() {
 		lock := take(t, client, "a", lockstead.Options{})
-		node.Close()
 		if err := lock.Release(); !errors.Is(err, lockstead.ErrUnavailable) {
 			t.Error(err)
 		}
