@@ -94,10 +94,11 @@ def guards_keep_their_locks_if_the_only_address_swallows_three_renewals_of_each(
         is_unlucky = any(sent.count(name) <= 3 for name in request.renewed)
         return request.never_answer() if is_unlucky else link.forward(request)
 
-    client = t.client(link.url)
-    expect(client("lock_many", prefix=prefix, count=4, ttl=TTL))
+    # Ruby has threads for the further tries of only two locks.
+    client, count = t.client(link.url), 2 if t.language == "ruby" else 4
+    expect(client("lock_many", prefix=prefix, count=count, ttl=TTL))
     taken, link.rule = time.monotonic(), swallow
-    outlast_the_ttl(t, client, prefix, 4, taken)
+    outlast_the_ttl(t, client, prefix, count, taken)
 
 
 @case

@@ -278,12 +278,9 @@ module Lockstead
       @again = nil
       return unless node
 
-      @crowded = @tries.any? && !((first_at_hint?(node) || room?(now)) && (!block_given? || yield(node)))
+      @crowded = @tries.any? && !(room?(now) && (!block_given? || yield(node)))
       start(node, now) unless @crowded
     end
-
-    # The tries that hang at the only endpoint must not keep the leader from being asked.
-    def first_at_hint?(node) = persists_at_one_endpoint? && !@cluster.given?(node) && @tries.none? { _1.node == node }
 
     def room?(now) = @tries.size < @cluster.endpoints.size + 2 + (@brisk ? BRISK_TRIES : 0) || close_overdue_try(now)
 
@@ -327,9 +324,9 @@ module Lockstead
 
     # A silence has closed the idle connections, except those that were answered since. If such an answer has decided a
     # call, its connection leads to a node that works, whereas a new one may not.
-    def trusts_idle?(node) = persists_at_one_endpoint? && @slow.include?(@latest) && node.answered_at > @latest.started
-
-    def persists_at_one_endpoint? = @persistent && @cluster.endpoints.one?
+    def trusts_idle?(node)
+      @persistent && @cluster.endpoints.one? && @slow.include?(@latest) && node.answered_at > @latest.started
+    end
 
     def start(node, now)
       # All endpoints have just failed others, such as this renewal's batch.

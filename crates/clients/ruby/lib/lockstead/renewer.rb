@@ -191,11 +191,10 @@ module Lockstead
       @calls.each_value.any? { |call| call.tries.size > 1 && call.close_overdue_try(Lockstead.now) }
     end
 
-    # With one endpoint, further tries also get the places that no lock needs.
-    # More than a few locks would be crowded out of their own places.
+    # The further tries of brisk renewals also get the places that no lock needs.
     def spare_places
       locks = lock_count
-      @cluster.endpoints.one? && locks <= RENEWALS_MAX - BATCHES_MAX ? RENEWALS_MAX - @batches.size - locks : 0
+      @cluster.endpoints.one? && locks <= BRISK_LOCKS_MAX ? RENEWALS_MAX - @batches.size - locks : 0
     end
 
     def settle(lease, answer)
