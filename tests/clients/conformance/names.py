@@ -12,6 +12,7 @@ from tests.support.commands import inherited_variables
 from tests.support.expect import FENCE, TOKEN, expect
 from tests.support.link import Hole, Tunnel
 from tests.support.name_server import NameServer
+from tests.support.ports import free_port
 from tests.support.tools import Missing
 
 # A resolver sorts these by how much they have in common with 127.0.0.1, so their order stays.
@@ -80,7 +81,7 @@ def a_name_leads_past_several_dead_addresses(t):
 @needs_a_driver
 @not_for("php", "php-sockets", because="PHP can't look a name up in the background")
 def a_guard_fails_over_to_a_node_that_it_has_never_used_while_dns_is_silent(t):
-    tunnels = {name: t.open(Disguise, t.cluster.nodes[0]) for name in ("alocks.test", "blocks.test")}
+    tunnels = {name: t.open(Disguise, t.cluster.nodes[0], port=free_port()) for name in ("alocks.test", "blocks.test")}
     with own_name_server(t) as server:
         server.addresses = dict.fromkeys(tunnels, "127.0.0.1")
         client = t.client(",".join(tunnel.url.replace("127.0.0.1", name) for name, tunnel in tunnels.items()))

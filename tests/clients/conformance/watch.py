@@ -18,6 +18,7 @@ from functools import partial
 from tests.clients.conformance.cases import trusting
 from tests.clients.conformance.registry import case, not_for
 from tests.support.expect import Like, containing, eventually, expect
+from tests.support.ports import free_port
 
 WATCH = "/v1/locks/watch"
 # Characters that mean something in a URL or in JSON, and one that ends a line in some languages.
@@ -159,7 +160,7 @@ def cut_off(t, links):
 
 
 def watch_through_links(t, **options):
-    links = [t.link(), t.link()]
+    links = [t.link(port=free_port()), t.link(port=free_port())]
     for link in links:
         link.rule = link.forward_stream
     client = t.client(",".join(link.url for link in links))
