@@ -15,7 +15,8 @@ module Lockstead
     BATCHES_MAX = 5
     # How many further tries there are beside slow ones. No node gets them all, because it may hang too.
     EXTRA_TRIES_MAX = 4
-    # Renewals are brisk only up to this many locks. The tries of more would close each other before a late answer.
+    # Renewals are brisk only up to this many locks. The tries of more would close each other before a late answer,
+    # and would still fill all places when an outage is over.
     BRISK_LOCKS_MAX = 2
     # The shortest time between two warnings about failing renewals, in seconds.
     WARNING_INTERVAL = 10
