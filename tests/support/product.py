@@ -17,7 +17,7 @@ from tests.support.tools import Missing, Tool
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-LAST_RELEASE_COMMIT = "5900ee150ee4e6b58086d2309852d0bf33b6849f"
+LAST_RELEASE_COMMIT = "72ba891f466d34d3d467042e338a521cf36a6e66"
 RUST_DRIVER = "crates/lockstead-client/examples/conformance.rs"
 
 

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use crate::harness::clock::secs;
 
-const RELEASES: [Release; 7] = [
+const RELEASES: [Release; 8] = [
     Release("3dbcc9b"),
     Release("4c4eb8b"),
     Release("df7ef9a"),
@@ -22,6 +22,7 @@ const RELEASES: [Release; 7] = [
     Release("9f7ba7ec"),
     Release("d2658352"),
     Release("5900ee15"),
+    Release("72ba891f"),
 ];
 
 /// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
