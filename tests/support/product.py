@@ -13,11 +13,13 @@ from functools import cached_property
 from pathlib import Path
 
 from tests.support.cache import cached, exclusively
+from tests.support.expect import Unexpected
 from tests.support.tools import Missing, Tool
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 LAST_RELEASE_COMMIT = "72ba891f466d34d3d467042e338a521cf36a6e66"
+LAST_RELEASE_FILES = ROOT / "tests/releases" / LAST_RELEASE_COMMIT[:8]
 RUST_DRIVER = "crates/lockstead-client/examples/conformance.rs"
 
 
@@ -57,6 +59,15 @@ class Product:
     @property
     def rust_driver(self) -> Path:
         return self.program.parent / "examples/conformance"
+
+    def options_for_rustc(self, library: str) -> list[str]:
+        """The options that link a library that cargo has built already."""
+        for file in self.built_files:
+            if file.match(f"lib{library}*.rlib"):
+                # Cargo names a copy above `deps` if the library itself was asked for.
+                dependencies = file.parent if file.parent.name == "deps" else file.parent / "deps"
+                return ["--extern", f"{library}={file}", "-L", f"dependency={dependencies}"]
+        raise Unexpected(f"expected: cargo has built {library}")
 
 
 class LastRelease(Product, Tool):

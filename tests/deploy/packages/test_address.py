@@ -23,7 +23,7 @@ from tests.deploy.packages.support import (
 )
 from tests.support.examples.blocks import examples_of
 from tests.support.packaging import MDBOOK
-from tests.support.product import ROOT
+from tests.support.product import LAST_RELEASE_FILES, ROOT
 from tests.support.tools import GO, LYCHEE, RUBY, Debian
 
 pytestmark = pytest.mark.needs(Debian("git"))
@@ -101,9 +101,9 @@ def test_a_released_go_program_keeps_its_replace_line(source, published, tmp_pat
     module = go_module_of(published)
     options = {
         "git": f"-replace lockstead={module}@main",
-        "folder": f"-require lockstead@v0.6.0 -replace lockstead={published / GO_CLIENT}",
+        "folder": f"-require lockstead@v0.0.0 -replace lockstead={published / GO_CLIENT}",
     }
-    shutil.copy(ROOT / "tests/releases/5900ee15/program.go", tmp_path)
+    shutil.copy(LAST_RELEASE_FILES / "program.go", tmp_path)
     commands = ["go mod init app", f"go mod edit {options[source]}", "go mod tidy", "go vet"]
     # An install from a folder must need no repository.
     repository = published if source == "git" else tmp_path / "missing"

@@ -15,5 +15,4 @@ pub(crate) mod names;
 pub(crate) mod node;
 pub(crate) mod ports;
 pub(crate) mod proxy;
-pub(crate) mod rerun;
 pub(crate) mod scale;

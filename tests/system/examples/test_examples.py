@@ -9,7 +9,6 @@ import pytest
 
 from tests.support.examples import hosts, sources
 from tests.support.examples.blocks import TUTORIAL, Example, all_examples, by_name, examples_of
-from tests.support.expect import Unexpected
 from tests.support.product import under_test
 from tests.support.tools import GO, NODE, NODE_PACKAGES, PHP, PYTHON_PACKAGES, RUBY, Debian
 from tests.system.examples import suites, tutorial
@@ -79,21 +78,11 @@ def prepare(parent: Path, example: Example) -> sources.Program:
         case "ruby":
             program.environment["RUBYLIB"] = str(clients / "ruby/lib")
         case "rust":
-            program.build += options_for_rustc("lockstead_client")
+            program.build += under_test().options_for_rustc("lockstead_client")
             if "serde_json" in example.code:
-                program.build += options_for_rustc("serde_json")
+                program.build += under_test().options_for_rustc("serde_json")
             # Outside the repository, rustup might choose another compiler than the one that built the client.
             (app / "rust-toolchain.toml").symlink_to(under_test().tree / "rust-toolchain.toml")
         case "sh":
             (app / "lockstead").symlink_to(under_test().program)
     return program
-
-
-def options_for_rustc(library: str) -> list[str]:
-    """Those that link a library that cargo has built already."""
-    for file in under_test().built_files:
-        if file.match(f"lib{library}*.rlib"):
-            # Cargo names a copy above `deps` if the library itself was asked for.
-            dependencies = file.parent if file.parent.name == "deps" else file.parent / "deps"
-            return ["--extern", f"{library}={file}", "-L", f"dependency={dependencies}"]
-    raise Unexpected(f"expected: cargo has built {library}")

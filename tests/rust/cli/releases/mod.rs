@@ -1,9 +1,8 @@
-//! Compatibility with every release, checked against the frozen files in tests/releases.
+//! The data of every release, and the options and metrics of the last one, as recorded in tests/releases.
 
 mod cluster;
 mod files;
 mod options;
-mod programs;
 
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -14,6 +13,7 @@ use tempfile::TempDir;
 
 use crate::harness::clock::secs;
 
+/// The oldest release comes first.
 const RELEASES: [Release; 8] = [
     Release("3dbcc9b"),
     Release("4c4eb8b"),
@@ -31,7 +31,7 @@ const VARYING: &str = "allowed applied built_at bytes clock_skew_ms committed di
                        overdue_at purged_to round_trip_us starts sync_us term version waited_ms";
 
 /// A release, by its commit.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 struct Release(&'static str);
 
 impl Release {
