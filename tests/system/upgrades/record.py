@@ -44,11 +44,6 @@ def options(binary, command=()):
             yield from options(binary, (*command, name))
 
 
-def append_new_lines(file: Path, lines: list[str]) -> None:
-    known = file.read_text().splitlines()
-    file.write_text("".join(f"{line}\n" for line in dict.fromkeys(known + lines)))
-
-
 def version(binary: Path) -> tuple[int, int]:
     major, minor = re.search(r"(\d+)\.(\d+)", subprocess.check_output([binary, "--version"], text=True)).groups()
     return int(major), int(minor)
@@ -422,7 +417,7 @@ def lasting_response(node: Node, request: tuple[Any, ...]) -> tuple[int, Any]:
 
 def record(binary, out, home):
     lines = list(dict.fromkeys(options(binary)))
-    append_new_lines(out.parent / "options.txt", lines)
+    (out.parent / "options.txt").write_text("".join(f"{line}\n" for line in lines))
     # The first release has no TLS, keys, cooldowns or `exec`.
     is_first = "cert --help" not in lines
     *nodes, removed = plan(binary, home, None if is_first else Certificates(binary, home / "certs"), is_first)

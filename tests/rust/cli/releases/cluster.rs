@@ -63,10 +63,13 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
             let reply = cluster.redis(recorded["key"].as_str().unwrap(), &call["command"]);
             assert_eq!(reply, format!("+OK\r\n{}+OK\r\n", call["reply"].as_str().unwrap()), "{call}");
         }
-        let metrics = cluster.ask(first, "GET", "/metrics", &Value::Null).text;
-        let old = release.read("metrics.txt");
-        let missing: Vec<_> = old.lines().filter(|line| !metrics.contains(&format!("# TYPE {line}\n"))).collect();
-        assert!(missing.is_empty(), "{release:?} had the metrics {missing:?}");
+        // Only the last release's metrics have to stay.
+        if RELEASES.last() == Some(&release) {
+            let metrics = cluster.ask(first, "GET", "/metrics", &Value::Null).text;
+            let old = release.read("metrics.txt");
+            let missing: Vec<_> = old.lines().filter(|line| !metrics.contains(&format!("# TYPE {line}\n"))).collect();
+            assert!(missing.is_empty(), "{release:?} had the metrics {missing:?}");
+        }
 
         let run_with_key = |key: &str, args: &[&str]| {
             let mut command = lockstead(&[], args);

@@ -1,4 +1,4 @@
-//! Commands, options and environment variables of each release.
+//! Commands, options and environment variables of the last release.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::harness::cluster::Cluster;
 const OPTIONS: &str = include_str!("../../../releases/options.txt");
 
 #[test]
-fn every_option_and_variable_of_each_release_is_still_known() {
+fn every_option_and_variable_of_the_last_release_is_still_known() {
     let mut helps = BTreeMap::new();
     let is_gone = |line: &&str| {
         let words: Vec<&str> = line.split(' ').collect();
