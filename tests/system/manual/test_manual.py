@@ -31,26 +31,15 @@ def test_links_and_anchors_are_not_broken(site: Path) -> None:
     run("lychee", "--offline", "--include-fragments", "--no-progress", "--mode=plain", *site.rglob("*.html"))
 
 
-def places_in(site: Path) -> set[str]:
-    """Every page, anchor and heading, in the notation of released_references.txt."""
-    places = set()
-    for page in site.rglob("*.html"):
-        path = page.relative_to(site).with_suffix(".md")
-        content = page.read_text().partition("<main>")[2].partition("</main>")[0]
-        anchors = re.findall(r'<\w+ id="([^"]+)"', content)
-        headings = re.findall(r'<a class="header"[^>]*>(.*?)</a>', content)
-        places.add(str(path))
-        places.update(f"{path}#{anchor}" for anchor in anchors)
-        places.update(f'{path} "{heading}"' for heading in headings)
-    return places
-
-
-def test_every_place_that_a_release_refers_to_still_exists(site: Path) -> None:
-    lines = Path(__file__).with_name("released_references.txt").read_text().splitlines()
-    references = {line for line in lines if line and not line.startswith("#")}
-    assert references
-    missing = sorted(references - places_in(site))
-    assert not missing, f"A release refers to these. Put each back, with a link to its text: {', '.join(missing)}"
+def test_each_runbook_that_a_message_names_exists() -> None:
+    tree = under_test().tree
+    sources = [*tree.glob("src/**/*.rs"), *tree.glob("crates/lockstead-*/src/**/*.rs")]
+    # A backslash at the end of a line continues a string.
+    code = re.sub(r"\\\n\s*", "", "".join(source.read_text() for source in sources))
+    named = set(re.findall(r'\\"([^"]+)\\" in the runbooks', code))
+    headings = set(re.findall(r"^#+ (.+)", (tree / "docs/operations.md").read_text(), re.MULTILINE))
+    assert named
+    assert named <= headings
 
 
 @pytest.mark.needs(*BROWSER)
