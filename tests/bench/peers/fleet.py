@@ -6,11 +6,15 @@
 
 The phases follow each other on one cluster of three: the clients start, the fleet is steady, the leader is killed and
 started again, and all nodes restart in turn. A fleet is calm once every client has its lock, and no renewal is more than
-a second late. The clients share the machine with the nodes. So that their CPU time is not the limit, give the nodes a
-small --share, or use the cheaper --stand-in. If the machine has no idle time in a phase, a bad result may be the
-clients' fault. The last column says for how long that was so.
+a second late. All the while, new clients connect, take a lock, release it and leave. One counts as served if it gets its
+lock within 5 s.
 
-The exit code is 1 if a lock is lost. It needs root, Linux, Go 1.26, and cgroup v1 for --share.
+The clients share the machine with the nodes. So that their CPU time is not the limit, give the nodes a small --share, or
+use the cheaper --stand-in. If the machine has no idle time in a phase, a bad result may be the clients' fault. The last
+column says for how long that was so.
+
+The exit code is 1 if a lock is lost, or the cluster stays unhealthy. It needs root, Linux, Go 1.26, and cgroup v1 for
+--share.
 """
 
 import argparse
@@ -29,7 +33,6 @@ from tests.bench.peers.crowd import build, next_line
 from tests.bench.peers.report import table
 from tests.support.cgroups import HAS_CGROUP_V1, after, cgroup_subtree
 from tests.support.cluster import Cluster, Node
-from tests.support.metrics import metrics_of
 from tests.support.namespaces import private_network
 
 PHASES = "steady", "kill", "restart"
@@ -38,13 +41,23 @@ CLIENTS_PER_PROCESS = 4_000
 # A client learns of a dead node only at its next renewal, 7.5 s later.
 CALM_SECONDS = 10
 STEADY_SECONDS = 40  # more than a TTL
+UNREST_SECONDS_MAX = 90
 PHASE_SECONDS_MAX = 120
 SAMPLE_SECONDS = 0.5
 # A short period, so that a node that has used its share doesn't stand still for long.
 PERIOD_US = 10_000
 # With less idle time than this share of a core, the clients and the nodes compete.
 IDLE_MIN = 0.1
-TITLES = ["lost", "calm after, s", "least TTL left, s", "elections", "busiest node's CPU", "clients' CPU", "no idle, s"]
+TITLES = [
+    "lost",
+    "new clients served",
+    "calm after, s",
+    "least TTL left, s",
+    "elections",
+    "busiest node's CPU",
+    "clients' CPU",
+    "no idle, s",
+]
 
 
 class Fleet:
@@ -59,10 +72,13 @@ class Fleet:
             "GOGC": "400",
         }
         parts = math.ceil(self.count / CLIENTS_PER_PROCESS)
+        roles = [[f"--count={len(range(part, self.count, parts))}"] for part in range(parts)]
+        # The new clients have a process of their own, because the holders may use up the CPU time or the files of theirs.
+        roles.append(["--count=0", f"--visitors={options.new_clients}"])
         self.processes = []
-        for part in range(parts):
-            words = f"--count={len(range(part, self.count, parts))}", f"--prefix=fleet/{part}"
-            command = [program, *words, f"--ramp={options.ramp}s", f"--stand-in={options.stand_in}"]
+        for part, role in enumerate(roles):
+            words = f"--prefix=fleet/{part}", f"--ramp={options.ramp}s", f"--stand-in={options.stand_in}"
+            command = [program, *role, *words]
             process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=variables)
             self.processes.append(stack.enter_context(process))
             stack.callback(process.kill)
@@ -76,7 +92,7 @@ class Fleet:
     def report(self) -> dict[str, float]:
         self.go_on()
         parts = [json.loads(next_line(process)) for process in self.processes]
-        sums = {name: sum(part[name] for part in parts) for name in ("granted", "lost", "late")}
+        sums = {name: sum(part[name] for part in parts) for name in ("granted", "lost", "late", "visitors", "served")}
         return sums | {"left_min": min(part["left_min"] for part in parts)}
 
 
@@ -87,8 +103,9 @@ class Phase:
         self.fleet = fleet
         self.cluster = cluster
         self.term_before = term_of(cluster)
-        self.lost_before = fleet.report()["lost"]
+        self.before = fleet.report()
         self.began = self.troubled_at = time.monotonic()
+        self.has_calmed_down = True
         self.left_min = math.inf
         self.cpu_seconds: Counter[object] = Counter()
         self.last_cpu_seconds: dict[int, float] = {}
@@ -125,15 +142,23 @@ class Phase:
             self.sample()
 
     def until_calm(self) -> None:
+        """A fleet that is too large for its nodes may keep its locks and yet never be calm. It goes on to the next phase."""
         since = time.monotonic()
-        self.until(lambda: time.monotonic() > max(since, self.troubled_at) + CALM_SECONDS)
+
+        def is_calm() -> bool:
+            return time.monotonic() > max(since, self.troubled_at) + CALM_SECONDS
+
+        self.until(lambda: is_calm() or time.monotonic() > since + UNREST_SECONDS_MAX)
+        self.has_calmed_down &= is_calm()
 
     def row(self) -> list[str]:
         seconds = self.seconds()
         busiest = max(self.cpu_seconds[node.id] for node in self.cluster.nodes)
+        lost, served, visitors = (self.latest[name] - self.before[name] for name in ("lost", "served", "visitors"))
         return [
-            f"{self.latest['lost'] - self.lost_before:,}",
-            f"{self.troubled_at - self.began:.0f}",
+            f"{lost:,}",
+            f"{served:,} of {visitors:,}",
+            f"{self.troubled_at - self.began:.0f}" if self.has_calmed_down else "not calm",
             f"{self.left_min:.0f}",
             f"{term_of(self.cluster) - self.term_before:.0f}",
             *(f"{cpu_seconds / seconds:.0%}" for cpu_seconds in (busiest, self.cpu_seconds["clients"])),
@@ -148,7 +173,7 @@ def idle_seconds() -> float:
 
 
 def term_of(cluster: Cluster) -> float:
-    return max(metrics_of(node)["lockstead_term"] for node in cluster.nodes if node.is_running)
+    return cluster.ask("/v1/admin/cluster")["term"]
 
 
 def connections_to(node: Node) -> set[str]:
@@ -226,6 +251,7 @@ def limiting(percent: int | None) -> Iterator[Callable[[Node], None] | None]:
 def add_options(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
     add("--clients", type=positive, default=2_500, metavar="N", help="[default: %(default)s]")
+    add("--new-clients", type=int, default=10, metavar="N", help="in each second [default: %(default)s]")
     add("--share", type=positive, metavar="PERCENT", help="of a core for each node [default: no limit]")
     add("--stand-in", action="store_true", help="instead of the Go client")
     add("--ramp", type=positive, default=1, metavar="SECONDS", help="in which the clients start [default: %(default)s]")

@@ -1,5 +1,5 @@
 // Holders runs many clients, each with its own connections and one lock with the default TTL. It reads the cluster's address,
-// its CA and an API key from the usual variables.
+// its CA and an API key from the usual variables. Beside them, it can send a steady stream of new clients.
 //
 // It prints "ready", and starts the clients once it has read a line. For each further line, it prints a report as JSON.
 package main
@@ -31,6 +31,7 @@ var (
 	ramp      = flag.Duration("ramp", time.Second, "the clients start evenly over this time")
 	prefix    = flag.String("prefix", "fleet", "of the locks' names")
 	isStandIn = flag.Bool("stand-in", false, "use a cheaper client than Lockstead's")
+	visitors  = flag.Int("visitors", 0, "new clients in each second")
 )
 
 // lease says for how long a lock is surely held. That is 0 for good once the lock is lost.
@@ -46,6 +47,9 @@ type report struct {
 	Late int `json:"late"`
 	// The least time that a lock which is still held has left, in seconds.
 	LeftMin float64 `json:"left_min"`
+	// The visitors that have got their lock or given up so far, and those that have got it.
+	Visitors int `json:"visitors"`
+	Served   int `json:"served"`
 }
 
 func main() {
@@ -71,8 +75,14 @@ func main() {
 			leases[i].Store(insist(take, fmt.Sprintf("%s/%d", *prefix, i)))
 		})
 	}
+	var stream visits
+	if *visitors > 0 {
+		go stream.start(*visitors)
+	}
 	for lines.Scan() {
-		check(json.NewEncoder(os.Stdout).Encode(reportOn(leases)))
+		result := reportOn(leases)
+		result.Visitors, result.Served = stream.counts()
+		check(json.NewEncoder(os.Stdout).Encode(result))
 	}
 }
 
