@@ -4,7 +4,6 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -19,6 +18,7 @@ use tracing::debug;
 
 use super::activity::Activity;
 use super::connections::ConnectionHandle;
+use super::handshakes::Handshakes;
 use super::platform::{has_left, until_left};
 use crate::config::ServerConfig;
 
@@ -95,11 +95,13 @@ impl<S: SeesClose> Client<S> {
     }
 }
 
-/// A socket that tells its [`Activity`] when bytes arrive. It only borrows the socket, because [`Client`] needs it too.
+/// A socket that tells its [`Activity`] when bytes arrive, and the [`Handshakes`] when it has written some. It only borrows
+/// the socket, because [`Client`] needs it too.
 struct ObservedSocket<'a> {
     reader: ReadHalf<'a>,
     socket: &'a TcpStream,
-    activity: Arc<Activity>,
+    activity: &'a Activity,
+    handshakes: &'a Handshakes,
 }
 
 impl ObservedSocket<'_> {
@@ -112,7 +114,10 @@ impl ObservedSocket<'_> {
             ready!(self.socket.poll_write_ready(cx))?;
             match write(self.socket) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                written => return Poll::Ready(written),
+                written => {
+                    self.handshakes.note_write();
+                    return Poll::Ready(written);
+                }
             }
         }
     }
@@ -160,9 +165,9 @@ pub(crate) async fn open_socket<'a>(
     reader: ReadHalf<'a>,
     socket: &'a TcpStream,
     config: &ServerConfig,
-    handle: &ConnectionHandle,
+    handle: &'a ConnectionHandle,
 ) -> Option<(impl AsyncRead + AsyncWrite + Unpin + use<'a>, Client<&'a TcpStream>)> {
-    let observed = ObservedSocket { reader, socket, activity: Arc::clone(&handle.activity) };
+    let observed = ObservedSocket { reader, socket, activity: &handle.activity, handshakes: handle.handshakes() };
     let (stream, role) = match &config.tls {
         None => (Either::Left(observed), None),
         Some(tls) => {
