@@ -28,8 +28,8 @@ pub struct ServerConfig {
     /// The most connections at once (10,000). It is lowered if the process would lack file descriptors for its log and
     /// its peers. At the limit, an idle connection is closed for a new one. While none is idle, new connections wait.
     pub connections_max: usize,
-    /// The time limit for a request's headers (10 s). It counts from the start of the connection for the first request,
-    /// and from the first byte for later ones.
+    /// The time limit for a request's headers (10 s). For the first request it counts from the start of the connection,
+    /// or of its TLS handshake, which has the same limit. For later ones it counts from the first byte.
     pub header_timeout: Duration,
     /// The time limit for a request's body, from the end of its headers (30 s).
     pub body_timeout: Duration,

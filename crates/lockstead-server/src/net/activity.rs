@@ -44,6 +44,11 @@ impl Activity {
         activity
     }
 
+    /// Notes that the connection waits for its first request from now on.
+    pub(super) fn enter_head(&self) {
+        self.enter(HEAD);
+    }
+
     /// Notes that a request has begun, and that its body has not arrived yet.
     pub(crate) fn enter_body(&self) {
         self.enter(BODY);

@@ -171,8 +171,12 @@ pub(crate) async fn open_socket<'a>(
     let (stream, role) = match &config.tls {
         None => (Either::Left(observed), None),
         Some(tls) => {
-            // The handshake counts towards the timeout for the first request's headers.
-            let handshake = handle.handshakes().run(socket, tls.accept(observed));
+            let handshake = handle.handshakes().run(socket, async {
+                // The time in the queue no longer counts as idle. A full node would otherwise close this connection
+                // first, right after it has paid for its handshake.
+                handle.activity.enter_head();
+                tls.accept(observed).await
+            });
             let handshake = Box::pin(timeout(config.header_timeout, handshake));
             let ended = handle.close.run_until_cancelled(handshake).await?.ok()?;
             let (stream, role) = ended
