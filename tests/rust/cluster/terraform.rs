@@ -40,9 +40,11 @@ fn runs_exclude_each_other_and_native_clients() {
     cluster.wait_until_waiting(1);
     call(api, "UNLOCK", "", Some("a")).must_be_ok();
     done(waiting).must_be_ok();
-    for _free_the_second_time in 0..2 {
-        call(api, "UNLOCK", "", None).must_be_ok();
-    }
+    let without_id = call(api, "UNLOCK", "", None);
+    assert_eq!((without_id.status, &without_id.body), (409, &info("b")));
+    assert_eq!(call(api, "LOCK", "", Some("c")).status, 423);
+    call(api, "UNLOCK", "", Some("b")).must_be_ok();
+    call(api, "UNLOCK", "", None).must_be_ok();
 
     let forged =
         json!({"name": "tf/prod", "owner": "freeze", "metadata": {"lockstead.terraform": info("a").to_string()}});
@@ -118,12 +120,11 @@ fn the_password_is_the_key_and_only_an_administrator_ends_the_lock_of_another_ke
     assert_eq!(status("lsk_wrong", "LOCK", PATH, Some("a")), 401);
     assert_eq!(status(&ci, "GET", "/v1/locks/get?name=tf/prod", None), 401);
     assert_eq!(status(&ci, "LOCK", "/v1/terraform?name=other", Some("a")), 403);
-    for forced in [Some("a"), None] {
-        assert_eq!(status(&ci, "LOCK", PATH, Some("a")), 200);
-        assert_eq!(status(&other, "LOCK", PATH, Some("a")), 423);
-        assert_eq!([&other, &admin].map(|key| status(key, "UNLOCK", PATH, forced)), [403, 200]);
-    }
+    assert_eq!(status(&ci, "LOCK", PATH, Some("a")), 200);
+    assert_eq!(status(&other, "LOCK", PATH, Some("a")), 423);
+    assert_eq!(status(&admin, "UNLOCK", PATH, None), 409);
+    assert_eq!([&other, &admin].map(|key| status(key, "UNLOCK", PATH, Some("a"))), [403, 200]);
     assert_eq!([("LOCK", "b"), ("UNLOCK", "b")].map(|(method, id)| status(&ci, method, PATH, Some(id))), [200, 200]);
     let lines = || node.output().matches("UNLOCK /v1/terraform by=key boss").count();
-    eventually("both breaks are in the log", secs(10), || (lines() == 2).then_some(()));
+    eventually("the break is in the log", secs(10), || (lines() == 1).then_some(()));
 }
