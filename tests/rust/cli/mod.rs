@@ -34,6 +34,7 @@ mod periods;
 mod pipelines;
 mod pools;
 mod pty;
+mod recovery;
 mod releases;
 mod reruns;
 mod restore;

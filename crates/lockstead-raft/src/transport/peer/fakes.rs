@@ -118,6 +118,7 @@ pub(super) struct FakeNode(Arc<FakeState>);
 struct FakeState {
     card: NodeCard,
     full_disk: bool,
+    is_recovered: bool,
     cluster: Mutex<Option<ClusterId>>,
     members: HashMap<NodeId, Incarnation>,
     retired: Vec<NodeId>,
@@ -135,6 +136,7 @@ impl FakeNode {
         Self(Arc::new(FakeState {
             card: card(node_id),
             full_disk: false,
+            is_recovered: false,
             cluster: Mutex::new(cluster),
             members: HashMap::new(),
             retired: Vec::new(),
@@ -169,6 +171,10 @@ impl FakeNode {
         let mut answering = lock(&self.0.answering);
         answering.remove(&node_id);
         answering.extend(process.map(|process| (node_id, process)));
+    }
+
+    pub(super) fn recovered(self) -> Self {
+        self.change(|state| state.is_recovered = true)
     }
 
     pub(super) fn with_full_disk(self) -> Self {
@@ -239,6 +245,10 @@ impl PeerService for FakeNode {
 
     fn is_retired(&self, node_id: NodeId) -> bool {
         self.0.retired.contains(&node_id)
+    }
+
+    fn is_recovered(&self) -> bool {
+        self.0.is_recovered
     }
 
     fn called_by(&self, _: NodeId) {}

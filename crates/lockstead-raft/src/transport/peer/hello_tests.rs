@@ -60,6 +60,16 @@ async fn only_the_right_node_of_the_right_cluster_is_let_in() {
 }
 
 #[tokio::test]
+async fn a_recovered_node_takes_the_votes_of_its_old_cluster_only() {
+    let host = host().recovered();
+    let lost = Hello { cluster: Some(AWAY), ..hello(Purpose::Raft) };
+    check(&host, &lost, Some(RefusedWhy::WrongIncarnation)).await;
+    check(&host, &Hello { to: Some((1, Incarnation(9))), ..lost.clone() }, Some(RefusedWhy::WrongNode)).await;
+    check(&host, &Hello { to: None, purpose: Purpose::Join, ..lost }, Some(RefusedWhy::WrongCluster)).await;
+    check(&host, &hello(Purpose::Raft), None).await;
+}
+
+#[tokio::test]
 async fn a_removed_node_is_told_so_whatever_it_wants() {
     for purpose in [Purpose::Raft, Purpose::Calls, Purpose::Join] {
         let host = FakeNode::new(1, Some(HOME)).with_member(1).with_retired(2);
