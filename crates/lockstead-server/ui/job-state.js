@@ -90,12 +90,14 @@ export function overdueBy({ overdue_at }, now) {
 }
 
 /**
- * A sentence on the job's last run, which says why it is overdue or has failed.
+ * A sentence that says why the job is overdue or has failed.
  * @param {Job} job
  * @param {number} now
  * @returns {Child}
  */
 export function cause(job, now) {
+  if (job.schedule_error)
+    return ["It can't run, because ", text(job.schedule_error), "."];
   const failed = job.running ? null : openFailure(job);
   const start = failed ?? job.last_start;
   const time = Date.parse(start.started_at);

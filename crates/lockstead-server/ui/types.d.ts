@@ -178,6 +178,7 @@ export interface Job {
   overdue_at: string | null;
   overdue: boolean;
   overdue_after_ms: number | null;
+  schedule_error?: string;
   paused: Pause | null;
 }
 

@@ -265,6 +265,7 @@ async fn list(args: &ListArgs) -> Result<Exit, Failure> {
         jobs => Screen::of_stdout().map_or_else(|| overview(jobs), |screen| terminal::overview(screen, jobs)),
     };
     print(text.as_bytes()).await?;
+    jobs.iter().for_each(say_schedule_error);
     paused_locks::warn(&client, prefix, jobs.iter().map(|job| job.name.as_str())).await;
     Ok(if args.wants_only_trouble() && !jobs.is_empty() { Exit::JobInTrouble } else { Exit::Done })
 }
@@ -313,8 +314,15 @@ async fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     let (job, raw) = read(&client, &args.name, args.read.overdue_after, api).await?;
     let text = Screen::of_stdout().map_or_else(|| description(&job), |screen| terminal::description(screen, &job));
     print(&if api.json { raw } else { text.into_bytes() }).await?;
+    say_schedule_error(&job);
     paused_locks::warn(&client, &job.name, [job.name.as_str()]).await;
     Ok(Exit::Done)
+}
+
+fn say_schedule_error(job: &JobBody) {
+    if let Some(error) = &job.schedule_error {
+        say(&format!("{} can't run until its hosts give another schedule: {}", quoted(&job.name), escaped(error)));
+    }
 }
 
 /// Reads a job, and returns it with its raw JSON. Fails if there is no such job.

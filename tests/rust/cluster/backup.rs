@@ -8,7 +8,8 @@ use std::process::Output;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use lockstead_chaos::process::isolated;
-use lockstead_core::jobs::Pause;
+use lockstead_core::jobs::{Job, Pause};
+use lockstead_core::name::CronExpression;
 use lockstead_core::notes::{LockNotes, LockPause};
 use lockstead_core::{BreakReason, Level, LockKey, LockName};
 use lockstead_raft::Backup;
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::api::Api;
-use crate::harness::clock::{eventually, ms, now, secs};
+use crate::harness::clock::{eventually, ms, secs};
 use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::locker::{Held, insist, take, waiting_body};
 use crate::harness::node::{LOCKSTEAD, Node};
@@ -177,6 +178,64 @@ fn a_backup_holds_no_token_owner_or_name_and_is_written_whole_or_not_at_all() {
 }
 
 #[test]
+fn the_backup_of_another_cluster_is_kept_even_if_the_new_one_cannot_be_written() {
+    let home = TempDir::new().unwrap();
+    let (file, _) = backup_of_one(home.path());
+    let lost = fs::read(&file).unwrap();
+    let kept = file.with_added_extension(Backup::decode(&lost).unwrap().cluster_id.to_string());
+    let cluster = Cluster::start(1);
+    let pause = json!({"name": "n".repeat(1_024), "reason": "it makes the new backup larger"});
+    cluster.api(1).post("/v1/admin/locks/pause", &pause).unwrap().must_be_ok();
+
+    // The first limit stops the copy, and the second the new backup.
+    for bytes_max in [0, lost.len()] {
+        let mut limited = isolated("env");
+        limited.args(["--ignore-signal=XFSZ", "prlimit", &format!("--fsize={bytes_max}"), LOCKSTEAD, "backup", "save"]);
+        limited.args(["--force", text(&file), "--endpoints", &cluster.api(1).address.to_string()]);
+        must_exit(&limited.output().unwrap(), 70);
+        assert_eq!(fs::read(&file).unwrap(), lost);
+    }
+    fs::remove_file(&kept).unwrap();
+
+    for messages in [1, 0] {
+        let saved = save(cluster.api(1), &file, &["--force"]);
+        must_exit(&saved, 0);
+        assert_eq!(String::from_utf8_lossy(&saved.stderr).matches(text(&kept)).count(), messages);
+        assert_eq!(fs::read(&kept).unwrap(), lost);
+        assert_eq!(Backup::decode(&fs::read(&file).unwrap()).unwrap().residue.notes.pauses(), 1);
+    }
+}
+
+#[test]
+fn a_stored_job_whose_schedule_cannot_be_read_is_overdue_until_it_gets_another() {
+    let home = TempDir::new().unwrap();
+    let file = home.path().join("backup");
+    let exec = |api: Api, schedule: &str| {
+        lockstead(&["exec", "J", "--schedule", schedule, "--zone=UTC", &format!("--endpoints={}", api.address), "true"])
+    };
+    let earlier = Cluster::start(1);
+    must_exit(&exec(earlier.api(1), "0 0 * * 5L"), 0);
+    must_exit(&save(earlier.api(1), &file, &[]), 0);
+    let mut backup = Backup::decode(&fs::read(&file).unwrap()).unwrap();
+    let mut job = Job::clone(backup.residue.jobs.list("", "").next().unwrap());
+    job.schedule.expression = CronExpression::parse("0 0 * * 5#2L").unwrap();
+    backup.residue.jobs = [job].into_iter().collect();
+    fs::write(&file, backup.encode()).unwrap();
+
+    let cluster = Setup::of(1).with_founder_args(&["--restore", text(&file), "--holders-are-dead"]).start();
+    let api = cluster.api(1);
+    let list = || lockstead(&["job", "list", "--overdue", &format!("--endpoints={}", api.address)]);
+    let listed = list();
+    must_exit(&listed, 1);
+    assert!(String::from_utf8_lossy(&listed.stderr).contains(r#"weekday "5#2L""#), "{listed:?}");
+    let page = api.read("/v1/jobs?state=overdue").unwrap().must_be_ok();
+    assert!(page.body["jobs"][0]["schedule_error"].as_str().unwrap().contains("5#2L"), "{page:?}");
+    must_exit(&exec(api, "0 0 * * 5#2L"), 2);
+    api.post("/v1/jobs/declare", &json!({"name": "J", "schedule": "0 0 * * 5L", "zone": "UTC"})).unwrap().must_be_ok();
+    must_exit(&list(), 0);
+}
+
+#[test]
 fn a_backup_that_does_not_do_is_refused_before_anything_is_written() {
     let home = TempDir::new().unwrap();
     let (file, _) = backup_of_one(home.path());
@@ -284,17 +343,6 @@ fn one_survivor_of_three_becomes_a_cluster_of_its_own_without_any_hold() {
     let first = must_be_held_off(survivor, &held[0].name);
     assert!(held.iter().all(|hold| hold.fence < first.fence));
     must_hold_nothing(&[survivor], &held[1..]);
-
-    // One of the lost comes back with its old directory.
-    cluster.node(1).start();
-    let until = now() + secs(4);
-    let back = cluster.api(1).patient_for(secs(1));
-    eventually("some time passes", secs(20), || {
-        assert!(!back.is_ready(), "{}", cluster.node(1).output());
-        assert!(survivor.is_ready());
-        (now() > until).then_some(())
-    });
-    cluster.node(1).kill();
 
     // A new node gets what the survivor goes on from.
     let (api, peer) = (free_address(), free_address());

@@ -227,6 +227,17 @@ test("a lock that is free now is found in recent activity", async () => {
   });
 });
 
+test("a job whose schedule the node can't read says why", () =>
+  withPage("#/cluster", async (page) => {
+    const path = "/v1/jobs/get?name=zones/sync";
+    const schedule_error = 'the schedule is not valid: weekday "<b>"';
+    const json = { ...(await cluster.call(path)), schedule_error };
+    await page.route(/v1\/jobs\/get/, (route) => route.fulfill({ json }));
+    await link(page, "Overview").click();
+    await link(page, "zones/sync").click();
+    await says(page, schedule_error);
+  }));
+
 test("a search that stops early says so, can go on, and is not repeated each second", () =>
   withPage("#/cluster", async (page) => {
     // A node stops after some 25,000 names. This makes it seem to stop after 20.

@@ -193,7 +193,7 @@ fn done_under_the_wrong_guess(
     let is_in_period = (run.period.begins..run.period.ends).contains(&success.started_at);
     let is_miscounted = || timetable.period_at(success.period).is_ok_and(|period| period.begins != success.period);
     let is_of_other_age =
-        || Timetable::of(&job.schedule).is_some_and(|it| timetable.differs_by_age_from(&it, run.due.at));
+        || Timetable::of(&job.schedule).is_ok_and(|it| timetable.differs_by_age_from(&it, run.due.at));
     let is_under_the_guess = job.schedule.zone.as_str() == guess && job.notes.pause.is_none();
     (is_in_period && is_under_the_guess && is_miscounted() && !is_of_other_age()).then_some(job)
 }

@@ -28,8 +28,8 @@ pub(crate) struct Overdue {
 /// Two generations of results. When the newer one is full, the older one is dropped, with all that was not used again.
 #[derive(Debug, Default)]
 struct Cache {
-    newer: HashMap<Basis, Option<WallTime>>,
-    older: HashMap<Basis, Option<WallTime>>,
+    newer: HashMap<Basis, WallTime>,
+    older: HashMap<Basis, WallTime>,
 }
 
 impl Overdue {
@@ -48,19 +48,21 @@ impl Overdue {
         let older = {
             let mut cache = self.cache();
             if let Some(at) = cache.newer.get(&basis) {
-                return *at;
+                return Some(*at);
             }
             cache.older.remove(&basis)
         };
         // The cache is not locked during the search, so that a scrape doesn't hold up a request.
-        let in_span = |span: &Span| Timetable::of(&span.schedule)?.overdue_at(job, span, after);
-        let at = older.unwrap_or_else(|| basis.0.iter().filter_map(in_span).min());
+        let in_span = |span: &Span| Timetable::of(&span.schedule).ok()?.overdue_at(job, span, after);
+        // Only a schedule that this version can't use has no such time. Its job can't run again, so it is overdue already.
+        let already = job.done_period.unwrap_or(job.due_since);
+        let at = older.or_else(|| basis.0.iter().filter_map(in_span).min()).unwrap_or(already);
         let mut cache = self.cache();
         if cache.newer.len() as u64 >= job_count + SPARE_RESULTS {
             cache.older = std::mem::take(&mut cache.newer);
         }
         cache.newer.insert(basis, at);
-        at
+        Some(at)
     }
 
     fn cache(&self) -> MutexGuard<'_, Cache> {

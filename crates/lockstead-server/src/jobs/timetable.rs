@@ -201,9 +201,9 @@ impl Timetable {
         time.strftime("%a %Y-%m-%d %H:%M:%S %:z").to_string()
     }
 
-    /// The timetable of a job's stored schedule. `None` if another version wrote a schedule that this one can't read.
-    pub(crate) fn of(schedule: &Schedule) -> Option<Self> {
-        Self::new(schedule.expression.as_str(), schedule.zone.as_str()).ok()
+    /// The timetable of a job's stored schedule. It fails if another version wrote one that this one can't read.
+    pub(crate) fn of(schedule: &Schedule) -> Result<Self, ScheduleError> {
+        Self::new(schedule.expression.as_str(), schedule.zone.as_str())
     }
 
     /// The schedule, with single spaces and the zone's usual spelling.

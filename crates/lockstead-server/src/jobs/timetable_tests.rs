@@ -47,6 +47,7 @@ fn the_dialect_is_that_of_crontab() {
     }
     check("0 0 10 * 5-7", "utc", from, &["06-05T00:00", "06-06T00:00", "06-07T00:00", "06-10T00:00"]);
     check("0 0 */2 * mon", "UTC", from, &["06-15T00:00", "06-29T00:00"]);
+    check("0 0 * * MON/2", "UTC", from, &["06-03T00:00", "06-05T00:00", "06-08T00:00"]);
     check("0 0 29 feb *", "Asia/Kolkata", from, &["02-28T18:30"]);
     let schedule = Timetable::new(" 0  3 * * *", "europe/berlin").unwrap().schedule;
     assert_eq!((schedule.expression.as_str(), schedule.zone.as_str()), ("0 3 * * *", "Europe/Berlin"));
