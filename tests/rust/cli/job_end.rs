@@ -116,6 +116,53 @@ fn what_is_left_after_the_drain_is_stopped_and_named() {
 }
 
 #[test]
+fn a_run_whose_work_is_stopped_by_default_fails_and_is_neither_kept_nor_retried() {
+    let cluster = Cluster::start(1);
+    run(&cluster.apis(), &["acquire", "step", "--owner", "ci", "--ttl", "5m"]).must_exit(0);
+    let jobs = ["L --keep 1h --retries 1", "step --owner ci"].map(|options| {
+        Line::at(cluster.api(1), &format!("lockstead exec {options} --quiet -- sh -c 'echo; cat <&3 &'"))
+    });
+    for mut job in jobs {
+        job.says("stopping what the command left running");
+        job.says("the run has failed");
+        assert_eq!(job.end(), (Some(143), "\n".into()));
+    }
+    cluster.api(1).get("L").unwrap().must_be(404, "not_held");
+}
+
+#[test]
+fn a_lock_that_is_found_broken_at_the_release_gives_76_and_no_retry() {
+    let cluster = Cluster::start(1);
+    for code in [0, 3] {
+        // No renewal is due before the command ends.
+        let line = format!("lockstead exec L{code} --ttl 1h --retries 1 -- sh -c 'echo; read a; exit {code}'");
+        let mut job = Line::at(cluster.api(1), &line);
+        job.prints();
+        break_lock(cluster.api(1), &format!("L{code}"));
+        job.go_on();
+        assert_eq!(job.end(), (Some(76), String::new()));
+        let said = job.rest_of_stderr();
+        assert!(said.contains("broken") && said.contains("another may have run"), "{said}");
+    }
+}
+
+#[test]
+fn a_job_that_ends_in_time_succeeds_even_if_its_lock_expires_before_the_release() {
+    let mut cluster = Cluster::start(3);
+    let (leader, [only_endpoint, _]) = cluster.leader_and_others();
+    let line = "lockstead exec L --ttl 10s --timeout 1m -- sh -c 'echo; read a'";
+    let mut job = Line::at(cluster.api(only_endpoint), line);
+    job.prints();
+    cluster.node(only_endpoint).kill();
+    job.go_on();
+    let is_free = || cluster.api(leader).get("L").is_ok_and(|answer| answer.status == 404);
+    eventually("the lock is free", secs(30), || is_free().then_some(()));
+    assert!(run(&[cluster.api(leader)], &["history", "L"]).must_exit(0).stdout.contains("expired"));
+    cluster.node(only_endpoint).start();
+    assert_eq!(job.exit_code(), Some(0), "{}", job.rest_of_stderr());
+}
+
+#[test]
 fn an_interrupted_drain_is_no_success() {
     let cluster = Cluster::start(1);
     for signal in [Signal::INT, Signal::TERM] {
@@ -187,15 +234,13 @@ fn check_lost_job_is_stopped(around: &str) {
 #[test]
 fn a_signal_reaches_the_job_after_an_early_warning() {
     let cluster = Cluster::start(1);
-    for (options, warning) in [("--schedule '*/45 * * * *'", "warning: "), ("--shared", "--zone has no effect")] {
-        let script = r#"trap "echo cleaned; exit 3" TERM; cat <&3 & echo; wait"#;
-        let mut job =
-            Line::at(cluster.api(1), &format!("lockstead exec L --zone UTC --drain 0 {options} -- sh -c '{script}'"));
-        job.says(warning);
-        job.prints();
-        job.send(Signal::TERM);
-        assert_eq!(job.end(), (Some(3), "cleaned\n".into()));
-    }
+    let script = r#"trap "echo cleaned; exit 3" TERM; cat <&3 & echo; wait"#;
+    let line = format!("lockstead exec L --zone UTC --drain 0 --schedule '*/45 * * * *' -- sh -c '{script}'");
+    let mut job = Line::at(cluster.api(1), &line);
+    job.says("warning: ");
+    job.prints();
+    job.send(Signal::TERM);
+    assert_eq!(job.end(), (Some(3), "cleaned\n".into()));
 }
 
 #[test]

@@ -113,8 +113,8 @@ fn a_refused_number_names_the_newer_deployment_and_can_be_listed_and_reset() {
     must_contain(&words(&apis, "acquire shop --sequence 41").must_exit(75).stderr, &said);
     let skipped = words(&apis, "exec db --sequence 21 --skip-ok --quiet -- echo").must_exit(0);
     assert_eq!(skipped.stdout + &skipped.stderr, "");
-    for (options, code) in [("--skip-ok --quiet", 0), ("--wait 1m", 75)] {
-        let restarted = words(&apis, &format!("exec db --sequence 20 {options} -- false")).must_exit(code);
+    for options in ["--skip-ok --quiet", "--wait 1m"] {
+        let restarted = words(&apis, &format!("exec db --sequence 20 {options} -- false")).must_exit(75);
         assert_eq!(restarted.stderr.matches("`lockstead sequence reset`").count(), 1, "{restarted:?}");
     }
     let token = words(&apis, "acquire shop --ttl 5m").must_exit(0).only_line().to_owned();

@@ -31,13 +31,14 @@ fn only_an_exclusive_grant_without_the_number_ends_the_retries_of_a_deployment()
 }
 
 #[test]
-fn without_a_history_a_deployment_is_retried_and_warns_if_anything_was_granted() {
+fn without_a_history_a_deployment_is_retried_only_if_nothing_was_granted_meanwhile() {
     let cluster = Setup::of(1).with_args(&["--history-bytes", "0"]).start();
-    for (work, warnings) in [("true", 0), ("lockstead exec other true", 1)] {
+    for (work, runs) in [("true", 2), ("lockstead exec other true", 1)] {
         let line = format!("lockstead exec shop --sequence 1 --retries 1 --quiet -- sh -c 'echo; {work}; exit 3'");
         let mut build = Line::start(&cluster.api(1).address.to_string(), &line);
-        assert_eq!(build.end(), (Some(3), "\n\n".to_owned()));
-        assert_eq!(build.rest_of_stderr().matches("doesn't reach back").count(), warnings);
+        assert_eq!(build.end(), (Some(3), "\n".repeat(runs)));
+        assert_eq!(build.rest_of_stderr().contains("doesn't reach back"), runs == 1);
+        words(&cluster.apis(), "get shop").must_exit(1);
     }
 }
 

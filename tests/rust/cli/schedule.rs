@@ -191,7 +191,7 @@ fn each_retry_takes_the_lock_anew_for_the_same_period_and_is_on_record() {
 
     assert_eq!(exec(&apis, &["K", YEARLY, "--retries=1"], "echo ran; exit 7").must_exit(7).stdout, "ran\nran\n");
     let broken = r#"echo ran; "$0" break B --fence "$LOCKSTEAD_FENCE" --reason stop --holder-is-dead >&2; exit 7"#;
-    assert_eq!(exec(&apis, &["B", YEARLY, "--retries=3"], broken).must_exit(7).stdout, "ran\n");
+    assert_eq!(exec(&apis, &["B", YEARLY, "--retries=3"], broken).must_exit(76).stdout, "ran\n");
     let paused = r#"echo ran; "$0" job pause K --reason stop; exit 7"#;
     assert_eq!(exec(&apis, &["K", YEARLY, "--retries=3", "--skip-ok"], paused).must_exit(7).stdout, "ran\n");
 }
