@@ -137,7 +137,7 @@ fn a_name_survives_the_command_line_byte_for_byte() {
     let names: Vec<String> = tricky().into_iter().filter(|name| !name.contains('\0')).collect();
     let tokens: Vec<String> = names
         .iter()
-        .map(|name| run(&apis, &["acquire", "--ttl", "5m", "--", name]).must_exit(0).only_line().to_owned())
+        .map(|name| run(&apis, &["acquire", "--ttl=5m", "--exact", "--", name]).must_exit(0).only_line().to_owned())
         .collect();
     for (name, token) in names.iter().zip(&tokens) {
         let shown = run(&apis, &["get", "--json", "--", name]).must_exit(0);
@@ -158,7 +158,7 @@ fn a_name_cannot_steer_the_terminal() {
     let cluster = Cluster::start(1);
     let apis = cluster.apis();
     let name = "\u{1b}[2J\u{202e}evil\n";
-    let acquired = run(&apis, &["acquire", name]).must_exit(0);
+    let acquired = run(&apis, &["acquire", "--exact", name]).must_exit(0);
     let shown = run(&apis, &["get", name]).must_exit(0);
     let busy = run(&apis, &["acquire", name]).must_exit(75);
     for text in [&acquired.stderr, &shown.stdout, &busy.stderr] {

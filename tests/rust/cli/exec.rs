@@ -144,18 +144,6 @@ fn a_command_has_the_lock_while_it_runs_and_its_end_counts() {
 }
 
 #[test]
-fn a_lock_name_that_an_empty_variable_has_left_out_gets_a_warning() {
-    let cluster = Cluster::start(1);
-    let said = |words: &[&str]| run(&cluster.apis(), &[&["exec"], words].concat()).must_exit(0).stderr;
-    let warning = said(&["--quiet", "--wait", "1s", "--", "sh", "true"]);
-    assert!(warning.contains(r#"the lock is "sh" and the command is "true""#), "{warning}");
-    assert_eq!(warning.lines().count(), 1, "{warning}");
-    for words in [&["L", "--", "true"][..], &["L", "true", "--", "a", "b"], &["--", "-L", "true"], &["L", "true"]] {
-        assert_eq!(said(words), "", "{words:?}");
-    }
-}
-
-#[test]
 fn somebody_else_has_it_is_75_or_no_fault_if_told_so() {
     let cluster = Cluster::start(1);
     let apis = cluster.apis();

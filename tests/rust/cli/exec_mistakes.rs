@@ -1,29 +1,76 @@
-//! Lines of `exec` that run, but probably not as they were meant.
+//! Lines that would take or pause another lock than was meant.
 
-use crate::cli::terms::words;
+use crate::cli::run::run;
+use crate::cli::terms::{must_contain, words};
 use crate::harness::cluster::Cluster;
 
 #[test]
-fn only_options_that_decide_whether_a_job_runs_get_a_warning_after_the_command() {
+fn a_mistyped_exec_is_refused_with_the_right_line() {
     let cluster = Cluster::start(1);
-    for (command, warned) in [
-        ("true --schedule @daily --skip-ok", &["--schedule", "--skip-ok"][..]),
-        ("true --sequence=7 -- file", &["--sequence"]),
-        ("-- true --schedule @daily", &[]),
-        ("true --quiet --wait --scheduler", &[]),
-        ("env lockstead exec M --skip-ok true", &[]),
+    for (line, advice) in [
+        ("--quiet -- sh echo", "Is a variable empty? If sh is the lock, write `exec sh -- echo …`"),
+        ("--file -- sh echo", "`exec sh -- echo …`"),
+        ("L echo secret --schedule @daily", "Write `exec L --schedule … -- echo …`"),
+        ("L echo --sequence=7 -- file", "write `exec L -- echo … --sequence …`"),
+        ("L echo --also M", "Write `exec L --also … -- echo …`"),
+        ("L --shared --zone UTC echo", "--zone has no effect without --schedule"),
+        ("L --keep 1h --start-within 1h echo", "--start-within has no effect without --schedule"),
+        ("L --max-time 10M echo", "write 10m or 10months"),
     ] {
-        let said = words(&cluster.apis(), &format!("exec L --quiet {command}")).must_exit(0).stderr;
-        let named: Vec<_> = said.lines().map(|line| line.split(' ').find(|it| it.starts_with("--")).unwrap()).collect();
-        assert_eq!(named, warned, "{command}: {said}");
+        let refused = words(&cluster.apis(), &format!("exec {line}")).must_exit(2);
+        assert!(refused.stdout.is_empty() && !refused.stderr.contains("secret"), "{refused:?}");
+        must_contain(&refused.stderr, &[advice]);
     }
 }
 
 #[test]
-fn a_name_that_ends_in_a_line_break_gets_one_warning() {
+fn similar_lines_that_are_right_run_silently() {
     let cluster = Cluster::start(1);
-    for line in ["exec L\r --quiet true", "exec M --also L\n --quiet true", "acquire L\r\n"] {
-        let said = words(&cluster.apis(), line).must_exit(0).stderr;
-        assert_eq!(said.matches("a different lock from \"L\"").count(), 1, "{said}");
+    for line in [
+        "L true -- a b",
+        "-- -L true",
+        "L -- true --schedule @daily",
+        "L true --quiet --wait --skip-ok --scheduler",
+        "L env lockstead exec M --sequence 1 true",
+        "cn=b,dc=x true",
+    ] {
+        assert_eq!(words(&cluster.apis(), &format!("exec {line}")).must_exit(0).stderr, "", "{line}");
+    }
+}
+
+#[test]
+fn a_doubtful_name_is_locked_only_with_exact() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    for (names, advice, locked) in [
+        (&["L\r"][..], "a different lock from \"L\"", "L\r"),
+        (&["\u{feff}L"], "a different lock from \"L\"", "\u{feff}L"),
+        (&["M", "--also", "L\n"], "a different lock from \"L\"", "L\n"),
+        (&["N", "--also", "b,c"], "Write `--also b --also c`", "b,c"),
+        (&["--any-of", "Pixel 7"], "Write `--any-of 'Pixel,7'`", "Pixel 7"),
+        (&["--any-of", " a,Pixel 8"], "Write `--any-of 'a,Pixel 8'`", " a"),
+    ] {
+        for (command, rest) in [("exec", &["--", "true"][..]), ("acquire", &[])] {
+            must_contain(&run(&apis, &[&[command], names, rest].concat()).must_exit(2).stderr, &[advice, "--exact"]);
+            apis[0].get(locked).unwrap().must_be(404, "not_held");
+            let exact = run(&apis, &[&[command, "--exact"], names, rest].concat()).must_exit(0);
+            assert!(!exact.stderr.contains("warning"), "{exact:?}");
+        }
+        apis[0].get(locked).unwrap().must_be_ok();
+    }
+}
+
+#[test]
+fn a_name_that_looks_like_a_pattern_is_paused_only_with_exact() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    for (name, advice) in [("deploy/*", "`pause deploy/NAME`"), ("dir/", "`pause dir/NAME`"), ("L\r", "line break")] {
+        let exec = ["exec", "--exact", name, "true"];
+        must_contain(&run(&apis, &["pause", name, "--reason=sale"]).must_exit(2).stderr, &[advice, "--exact"]);
+        run(&apis, &exec).must_exit(0);
+        run(&apis, &["pause", name, "--reason=sale", "--exact"]).must_exit(0);
+        run(&apis, &exec).must_exit(75);
+        run(&apis, &["resume", name]).must_exit(0);
+        run(&apis, &exec).must_exit(0);
     }
 }

@@ -38,8 +38,18 @@ fn a_refused_variable_is_named() {
 #[test]
 fn a_new_key_is_explained_to_its_maker_and_audited_at_any_log_level() {
     let mut cluster = Setup::of(1).with_args(&["--log-level", "off"]).start();
-    let ran = run(&cluster.apis(), &["key", "new", "k", "--allow", "admin:a/**", "--expires", "1M"]).must_exit(0);
-    assert!(ran.stderr.contains("30 days") && ran.stderr.contains(r#"begin with "a/*""#), "{ran:?}");
+    let ran = run(&cluster.apis(), &["key", "new", "k", "--allow", "admin:a/**", "--expires", "1month"]).must_exit(0);
+    assert!(ran.stderr.contains(r#"begin with "a/*""#), "{ran:?}");
     let line = r#"key k (allows ["admin:a/**"], expires in 2630016000 ms)"#;
     eventually("there is an audit line", secs(20), || cluster.node(1).output().contains(line).then_some(()));
+}
+
+#[test]
+fn a_misspelt_variable_that_would_prevent_a_new_cluster_is_refused() {
+    for name in ["JION", "RESTORE_FILE", "EXISTINGCLUSTER", "EXISTING_CLUSTER_FLIE"] {
+        // A founder can't be a learner, so this node ends even if the variable goes unnoticed.
+        let said = serve(&[(name, "x"), ("BOOTSTRAP", "true"), ("LEARNER", "true")]);
+        assert!(said.contains(&format!("{name} is ignored")) && said.contains("a second cluster"), "{said}");
+    }
+    assert!(serve(&[("JION", "x")]).contains("belongs to no cluster"));
 }

@@ -56,7 +56,6 @@ fn the_commands_name_the_lock_that_was_granted_and_show_a_waiter_once() {
     let apis = cluster.apis();
     words(&apis, "acquire b --ttl 1h").must_exit(0);
     assert_eq!(words(&apis, "exec --any-of b,c,a -- printenv LOCKSTEAD_NAME").must_exit(0).only_line(), "c");
-    must_contain(&run(&apis, &["exec", "--any-of=a b", "--", "true"]).must_exit(0).stderr, &["only the one lock"]);
     let stopped = words(&apis, "exec --any-of b --any-of c --max-time 100ms -- sleep 600").must_exit(124);
     must_contain(&stopped.stderr, &["\"c\" has run for"]);
     let granted = words(&apis, "acquire --any-of b,a --ttl 1h --print json").must_exit(0);

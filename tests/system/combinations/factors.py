@@ -38,9 +38,10 @@ OPTIONS = {
     "key-file": (None, "on"),
     "cert": (None, "on"),
     "timeout": (None, "30s"),
+    "exact": (None, "on"),
 }
 # Release 0.3.0 lacks these. The test also runs on it, to show that it finds that release's faults.
-NEWER_OPTIONS = {"leave", "file", "sequence", "owner"}
+NEWER_OPTIONS = {"leave", "file", "sequence", "owner", "exact"}
 SCHEDULE_OPTIONS = ("zone", "catch-up", "start-within", "overdue-after")
 
 # The data of these can be read only once. That of a late pipe arrives after the command has started.
@@ -65,7 +66,7 @@ FACTORS = OPTIONS | {
     "ending": ("succeeds", *FAILURES, *STOPPED, *UNSTARTABLE),
     "leftover": (None, "child", "daemon", "agent", "shared-daemon"),
     "signal": (None, "SIGHUP", "SIGUSR1", "SIGUSR2", "SIGWINCH", *INTERRUPTIONS),
-    "warning": (None, "misspelt-variable", "name-after-dashes", "uneven-step"),
+    "warning": (None, "misspelt-variable", "uneven-step"),
     # Somebody else has the lock. A rival that yields releases it once exec waits.
     "rival": (None, "yields", "stays"),
     # The rival is no holder. It has paused the lock, or has had it with a higher --sequence.
@@ -100,7 +101,7 @@ def excludes(condition, *options):
     return [(condition, on(option)) for option in options]
 
 
-# exec must refuse these at once. The one exception is `plan.ignored_options`.
+# exec must refuse these at once.
 REFUSED = [
     *excludes(among("endpoints", "file"), "schedule", "keep", "delay", "repeat", "shared", "limit", "also"),
     *excludes(other_than("endpoints", "file"), "file"),
@@ -122,7 +123,6 @@ IMPOSSIBLE = [
     (among("ending", "hangs"), off("max-time")),
     (among("signal", "ctrl-c"), other_than("stdin", "terminal")),
     (among("warning", "uneven-step"), off("schedule")),
-    (among("warning", "name-after-dashes"), on("any-of")),
     (among("rival", "yields"), off("wait")),
     (among("owner", *HOLDS), on("rival")),
     (on("obstacle"), off("rival")),

@@ -125,7 +125,7 @@ def options(row, site, locks, max_time_s):
 
 def operands(row, locks):
     name, command = [] if row["any-of"] else locks.names[:1], COMMANDS.get(row["ending"], COMMAND)
-    return ["--", *name, *command] if row["warning"] == "name-after-dashes" else [*name, "--", *command]
+    return [*name, "--", *command]
 
 
 def environment(row, site):

@@ -1,24 +1,10 @@
 """The course that a row should take according to docs/exec.md. The test steers by it, and the rules refer to it."""
 
-from tests.system.combinations.factors import (
-    FAILURES,
-    INTERRUPTIONS,
-    REFUSED,
-    SCHEDULE_OPTIONS,
-    STREAMS,
-    UNSTARTABLE,
-    meets,
-)
+from tests.system.combinations.factors import FAILURES, INTERRUPTIONS, REFUSED, STREAMS, UNSTARTABLE, meets
 
 
 def is_refused(row):
-    return any(meets(row | dict.fromkeys(ignored_options(row)), pair) for pair in REFUSED)
-
-
-def ignored_options(row):
-    """Release 0.3.0 accepted these without --schedule, so they get a warning instead of a refusal."""
-    is_accepted = not row["schedule"] and any(row[option] for option in ("keep", "shared", "limit", "also"))
-    return [option for option in SCHEDULE_OPTIONS if row[option] and is_accepted]
+    return any(meets(row, pair) for pair in REFUSED)
 
 
 def holds_several(row):

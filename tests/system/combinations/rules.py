@@ -31,12 +31,6 @@ def a_wrong_pair_is_refused_at_once(trial, row):
         yield "the refusal doesn't name --owner"
 
 
-def no_option_is_ignored_silently(trial, row):
-    for option in plan.ignored_options(row):
-        if f"--{option}" not in trial.exec.stderr():
-            yield f"no warning names --{option}"
-
-
 def the_command_never_runs_without_the_lock(trial, row):
     for number, run in enumerate(trial.runs, 1):
         if run.was_unlocked:
@@ -141,7 +135,6 @@ def no_factor_is_masked(trial, row):
 
 
 RULES = [
-    no_option_is_ignored_silently,
     the_command_never_runs_without_the_lock,
     a_step_neither_takes_nor_releases_a_lock,
     a_success_had_a_whole_run,
