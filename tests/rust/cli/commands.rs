@@ -160,7 +160,7 @@ fn a_name_cannot_steer_the_terminal() {
     let name = "\u{1b}[2J\u{202e}evil\n";
     let acquired = run(&apis, &["acquire", "--exact", name]).must_exit(0);
     let shown = run(&apis, &["get", name]).must_exit(0);
-    let busy = run(&apis, &["acquire", name]).must_exit(75);
+    let busy = run(&apis, &["acquire", "--exact", name]).must_exit(75);
     for text in [&acquired.stderr, &shown.stdout, &busy.stderr] {
         assert!(!text.contains('\u{1b}') && !text.contains('\u{202e}'), "{text:?}");
     }

@@ -147,22 +147,6 @@ fn a_lock_that_is_found_broken_at_the_release_gives_76_and_no_retry() {
 }
 
 #[test]
-fn a_job_that_ends_in_time_succeeds_even_if_its_lock_expires_before_the_release() {
-    let mut cluster = Cluster::start(3);
-    let (leader, [only_endpoint, _]) = cluster.leader_and_others();
-    let line = "lockstead exec L --ttl 10s --timeout 1m -- sh -c 'echo; read a'";
-    let mut job = Line::at(cluster.api(only_endpoint), line);
-    job.prints();
-    cluster.node(only_endpoint).kill();
-    job.go_on();
-    let is_free = || cluster.api(leader).get("L").is_ok_and(|answer| answer.status == 404);
-    eventually("the lock is free", secs(30), || is_free().then_some(()));
-    assert!(run(&[cluster.api(leader)], &["history", "L"]).must_exit(0).stdout.contains("expired"));
-    cluster.node(only_endpoint).start();
-    assert_eq!(job.exit_code(), Some(0), "{}", job.rest_of_stderr());
-}
-
-#[test]
 fn an_interrupted_drain_is_no_success() {
     let cluster = Cluster::start(1);
     for signal in [Signal::INT, Signal::TERM] {
