@@ -115,7 +115,7 @@ impl ObservedSocket<'_> {
             match write(self.socket) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 written => {
-                    self.handshakes.note_write();
+                    self.handshakes.note_write(*written.as_ref().unwrap_or(&0));
                     return Poll::Ready(written);
                 }
             }
