@@ -38,7 +38,8 @@ pub(super) fn check_writable(options: &ServeOptions) -> Result<(), Failure> {
     let Some(file) = options.existing_cluster_file.as_ref().filter(|file| !file.exists()) else { return Ok(()) };
     check_can_create(file).map_err(|(dir, error)| {
         let (file, dir) = (file.display(), dir.display());
-        Failure::usage(format!("{OPTION}: {file} can't be created: {dir}: {error}. Let this user write to its folder"))
+        let advice = "Let this user write to its folder. Under systemd, that also takes ReadWritePaths";
+        Failure::usage(format!("{OPTION}: {file} can't be created: {dir}: {error}. {advice}"))
     })
 }
 

@@ -62,14 +62,18 @@ impl Unit {
         let words = self.words("ExecStart");
         let separate = words.windows(2).find(|pair| pair[0] == "--data-dir").map(|pair| pair[1]);
         let joined = || words.iter().find_map(|word| word.strip_prefix("--data-dir="));
-        let variable =
-            || self.words("Environment").into_iter().rev().find_map(|it| it.strip_prefix("LOCKSTEAD_DATA_DIR="));
+        let variable = || self.variable("LOCKSTEAD_DATA_DIR");
         let mut dir = separate.or_else(joined).or_else(variable)?.trim_matches(QUOTES).replace("%S", STATE_ROOT);
         if let [name] = self.words("StateDirectory")[..] {
             let state = format!("{STATE_ROOT}/{name}");
             dir = dir.replace("${STATE_DIRECTORY}", &state).replace("$STATE_DIRECTORY", &state);
         }
         (dir.starts_with('/') && !dir.contains(['$', '%', '\\'])).then(|| dir.into())
+    }
+
+    /// The last value that the unit gives an environment variable.
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
+        self.words("Environment").into_iter().rev().find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
     }
 
     /// The name or the number of the node's user.

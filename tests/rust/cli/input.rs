@@ -1,5 +1,7 @@
 //! Input that may not mean what was intended.
 
+use std::fs;
+
 use tempfile::TempDir;
 
 use crate::cli::run::{lockstead, run, run_with};
@@ -52,4 +54,20 @@ fn a_misspelt_variable_that_would_prevent_a_new_cluster_is_refused() {
         assert!(said.contains(&format!("{name} is ignored")) && said.contains("a second cluster"), "{said}");
     }
     assert!(serve(&[("JION", "x")]).contains("belongs to no cluster"));
+}
+
+#[test]
+fn the_marker_of_the_unit_gives_way_to_that_of_the_configuration() {
+    let home = TempDir::new().unwrap();
+    let [config, marker, other] = ["node.toml", "marker", "other"].map(|name| home.path().join(name));
+    fs::write(&config, format!("bootstrap = true\nexisting_cluster_file = '{}'", marker.display())).unwrap();
+    fs::write(&marker, "").unwrap();
+    let unit = include_str!("../../../deploy/lockstead.service");
+    let of_unit = unit.lines().find_map(|line| line.strip_prefix("Environment=LOCKSTEAD_EXISTING_CLUSTER_FILE="));
+    for (variable, verdict) in [(of_unit.unwrap(), "would wait"), (other.to_str().unwrap(), "would create")] {
+        let mut check = lockstead(&[], &["serve", "--check", "--config", config.to_str().unwrap()]);
+        check.arg("--data-dir").arg(home.path().join("d")).env("LOCKSTEAD_EXISTING_CLUSTER_FILE", variable);
+        let ran = run_with(check, "").must_exit(0);
+        assert!(ran.stdout.contains(verdict), "{ran:?}");
+    }
 }
