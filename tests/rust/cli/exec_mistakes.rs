@@ -8,11 +8,11 @@ use crate::harness::cluster::Cluster;
 fn a_mistyped_exec_is_refused_with_the_right_line() {
     let cluster = Cluster::start(1);
     for (line, advice) in [
-        ("--quiet -- sh echo", "Is a variable empty? If sh is the lock, write `exec sh -- echo …`"),
-        ("--file -- sh echo", "`exec sh -- echo …`"),
-        ("L echo secret --schedule @daily", "Write `exec L --schedule … -- echo …`"),
-        ("L echo --sequence=7 -- file", "write `exec L -- echo … --sequence …`"),
-        ("L echo --also M", "Write `exec L --also … -- echo …`"),
+        ("--quiet -- sh echo", "Is a variable empty? If sh is the lock, write `exec … sh -- echo …`"),
+        ("--file -- sh echo", "`exec … sh -- echo …`"),
+        ("L echo secret --schedule @daily", "Write `exec … L --schedule … -- echo …`"),
+        ("L echo --sequence=7 -- file", "write `exec … L -- echo … --sequence …`"),
+        ("L echo --also M", "Write `exec … L --also … -- echo …`"),
         ("L --shared --zone UTC echo", "--zone has no effect without --schedule"),
         ("L --keep 1h --start-within 1h echo", "--start-within has no effect without --schedule"),
         ("L --max-time 10M echo", "write 10m or 10months"),
@@ -47,6 +47,8 @@ fn a_doubtful_name_is_locked_only_with_exact() {
         (&["\u{feff}L"], "a different lock from \"L\"", "\u{feff}L"),
         (&["M", "--also", "L\n"], "a different lock from \"L\"", "L\n"),
         (&["N", "--also", "b,c"], "Write `--also b --also c`", "b,c"),
+        (&["O", "--also", "d\n e"], "Write `--also d --also e`", "d\n e"),
+        (&["P", "--also", " f"], "Write `--also f`", " f"),
         (&["--any-of", "Pixel 7"], "Write `--any-of 'Pixel,7'`", "Pixel 7"),
         (&["--any-of", " a,Pixel 8"], "Write `--any-of 'a,Pixel 8'`", " a"),
     ] {

@@ -147,6 +147,19 @@ fn a_lock_that_is_found_broken_at_the_release_gives_76_and_no_retry() {
 }
 
 #[test]
+fn a_release_that_finds_another_cluster_gives_76() {
+    let mut cluster = Cluster::start(1);
+    let mut job = Line::at(cluster.api(1), "lockstead exec L --ttl 1h -- sh -c 'echo; read a'");
+    job.prints();
+    cluster.node(1).kill();
+    cluster.node(1).wipe();
+    cluster.node(1).start();
+    cluster.wait_until_ready();
+    job.go_on();
+    assert_eq!(job.exit_code(), Some(76));
+}
+
+#[test]
 fn an_interrupted_drain_is_no_success() {
     let cluster = Cluster::start(1);
     for signal in [Signal::INT, Signal::TERM] {
