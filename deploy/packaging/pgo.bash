@@ -10,8 +10,8 @@ find_profdata() {
     for profdata in "$(rustc --print target-libdir)/../bin/llvm-profdata" "llvm-profdata-$major" llvm-profdata; do
         [[ $("$profdata" --version 2>/dev/null | llvm_major_in) != "$major" ]] || return 0
     done
-    fail "PGO needs llvm-profdata of LLVM $major, as in rustc. Run 'rustup component add llvm-tools', or install" \
-        "llvm-tools=$major from conda-forge. To build a slower program without it, give --no-pgo"
+    fail "PGO needs llvm-profdata of LLVM $major, as in rustc. Run 'rustup component add llvm-tools'." \
+        "To build a slower program without it, give --no-pgo"
 }
 
 # Only the runtime that writes profiles knows this variable.

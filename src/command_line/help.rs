@@ -39,7 +39,7 @@ pub(crate) fn command() -> clap::Command {
 fn by_purpose(command: &clap::Command) -> String {
     let line = |name: &&str| {
         let about = command.find_subcommand(name).and_then(clap::Command::get_about);
-        format!("  {name:<12}{}\n", about.map(ToString::to_string).unwrap_or_default())
+        format!("  {name:<12}{}\n", about.map_or_default(ToString::to_string))
     };
     let group =
         |(purpose, names): &(&str, &[&str])| format!("\n{purpose}:\n{}", names.iter().map(line).collect::<String>());

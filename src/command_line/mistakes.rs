@@ -105,7 +105,7 @@ fn with_plain_range(text: &str) -> Option<String> {
 
 /// Replaces clap's suggestion, which goes by spelling, if the unknown command has a known meaning.
 fn with_suggestion(mut error: Error, path: &str) -> Error {
-    let given = error.get(ContextKind::InvalidSubcommand).map(ToString::to_string).unwrap_or_default().to_lowercase();
+    let given = error.get(ContextKind::InvalidSubcommand).map_or_default(ToString::to_string).to_lowercase();
     let known = SUGGESTIONS.iter().find(|(parent, names, _)| *parent == path && names.contains(&given.as_str()));
     if let Some(ContextValue::Strings(mut similar)) = error.remove(ContextKind::SuggestedSubcommand) {
         // clap also suggests the hidden parts of `exec`.
@@ -122,7 +122,7 @@ fn with_suggestion(mut error: Error, path: &str) -> Error {
 
 /// Replaces clap's tips if an unknown or missing argument shows what the user wants.
 fn with_tip(mut error: Error, path: &str) -> Error {
-    let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let argument = error.get(ContextKind::InvalidArg).map_or_default(ToString::to_string);
     let is_extra_word = error.kind() == ErrorKind::UnknownArgument && !argument.starts_with('-');
     let tip = match (path.trim_start_matches("lockstead "), argument.as_str()) {
         ("release" | "break" | "acquire", "--force" | "-f" | "--steal")
@@ -140,7 +140,7 @@ fn with_tip(mut error: Error, path: &str) -> Error {
 
 /// Adds the variable's name to an error. clap names only the option, even if the wrong value came from a variable.
 fn with_variable(mut error: Error) -> Error {
-    let shown = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let shown = error.get(ContextKind::InvalidArg).map_or_default(ToString::to_string);
     let option = shown.split([' ', '[', '=']).next().unwrap_or_default();
     let variable = format!("LOCKSTEAD_{}", option.trim_start_matches('-').replace('-', "_").to_uppercase());
     if matches!(error.kind(), ErrorKind::InvalidValue | ErrorKind::ValueValidation)

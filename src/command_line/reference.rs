@@ -59,7 +59,7 @@ fn file_endpoints(program: &Command, usual_row: &str) -> String {
     let mut commands_by_help = BTreeMap::<String, Vec<String>>::new();
     for command in program.get_subcommands().filter(|command| !command.is_hide_set()) {
         let option = command.get_arguments().find(|option| option.get_long() == Some("endpoints"));
-        let help = option.and_then(Arg::get_help).map(ToString::to_string).unwrap_or_default();
+        let help = option.and_then(Arg::get_help).map_or_default(ToString::to_string);
         let added: Vec<_> = help.split(". ").filter(|sentence| !usual_row.contains(sentence)).collect();
         if !added.is_empty() {
             commands_by_help.entry(added.join(". ")).or_default().push(format!("`{}`", command.get_name()));
@@ -116,7 +116,7 @@ fn check_page(name: &str, expected: &str) {
 /// Appends a section for a command and each of its subcommands. Links replace the `common` rows.
 fn describe(page: &mut String, parent: &str, command: &Command, common: &Common, exit_codes: &mut ExitCodes) {
     let name = format!("{parent} {}", command.get_name());
-    let about = command.get_long_about().or(command.get_about()).map(ToString::to_string).unwrap_or_default();
+    let about = command.get_long_about().or(command.get_about()).map_or_default(ToString::to_string);
     writeln!(page, "\n### `{name}`\n\n{}.", about.trim_end_matches('.')).unwrap();
     let mut options = rows(command);
     if command.get_name() == "serve" {
@@ -171,7 +171,7 @@ fn rows(command: &Command) -> Vec<String> {
 }
 
 fn row(label: &str, option: &Arg) -> String {
-    let help = option.get_help().map(ToString::to_string).unwrap_or_default();
+    let help = option.get_help().map_or_default(ToString::to_string);
     let defaults: Vec<_> = option.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
     let (help, default) = match help.split_once(" [default: ") {
         Some((help, default)) => (help, default.trim_end_matches(']').to_owned()),

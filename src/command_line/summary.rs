@@ -39,9 +39,9 @@ pub(super) fn summary(screen: Screen, path: &str, command: &mut Command) -> Stri
         let others: Vec<_> = named.into_iter().map(|item| item.name).collect();
         list = format!("{list}\n\n{} {}", screen.paint(Tone::Heading, "Also:"), others.join(", "));
     }
-    let about = first_sentence(&command.get_about().map(ToString::to_string).unwrap_or_default());
+    let about = first_sentence(&command.get_about().map_or_default(ToString::to_string));
     let usage = command.render_usage().to_string().replacen("Usage:", &screen.paint(Tone::Heading, "Usage:"), 1);
-    let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    let after = command.get_after_help().map_or_default(ToString::to_string);
     let examples = after.split("\n\n").find(|paragraph| paragraph.starts_with("Example")).unwrap_or_default();
     let more = format!("For details, run `{path} --help`.");
     let page = |examples: &str| {
@@ -54,7 +54,7 @@ pub(super) fn summary(screen: Screen, path: &str, command: &mut Command) -> Stri
 fn items(command: &Command) -> Vec<Item> {
     let subcommands = command.get_subcommands().filter(|sub| !sub.is_hide_set() && sub.get_name() != "help");
     let subcommands = subcommands.map(|sub| {
-        let (name, about) = (sub.get_name().to_owned(), sub.get_about().map(ToString::to_string).unwrap_or_default());
+        let (name, about) = (sub.get_name().to_owned(), sub.get_about().map_or_default(ToString::to_string));
         Item { syntax: name.clone(), name, sentence: first_sentence(&about), default: None }
     });
     let mut options: Vec<_> = command.get_arguments().filter(|it| !it.is_hide_set() && it.get_id() != "help").collect();
@@ -63,11 +63,11 @@ fn items(command: &Command) -> Vec<Item> {
 }
 
 fn item(option: &Arg) -> Item {
-    let value = option.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default();
+    let value = option.get_value_names().and_then(<[_]>::first).map_or_default(ToString::to_string);
     let name = option.get_long().map_or_else(|| value.clone(), |long| format!("--{long}"));
     let needs_value = option.get_num_args().is_some_and(|count| count.min_values() > 0);
     let syntax = if needs_value && !option.is_positional() { format!("{name} {value}") } else { name.clone() };
-    let mut sentence = first_sentence(&option.get_help().map(ToString::to_string).unwrap_or_default());
+    let mut sentence = first_sentence(&option.get_help().map_or_default(ToString::to_string));
     let choices: Vec<_> = option.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
     if !choices.is_empty() && !option.is_hide_possible_values_set() {
         sentence = format!("{sentence}: {}", choices.join(", "));

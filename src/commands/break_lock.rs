@@ -58,7 +58,7 @@ pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
         let name = quoted(&request.name);
         let (message, exit) = match &reply.outcome {
             BreakOutcome::Broken(broken) => {
-                let names = serde_json::from_slice(&reply.body).map(|hold: BrokenHold| hold.names).unwrap_or_default();
+                let names = serde_json::from_slice(&reply.body).map_or_default(|hold: BrokenHold| hold.names);
                 let is_shared = has_other_sharers(&client, &request).await;
                 let line = if is_shared { broken_share_line } else { broken_line };
                 (line(&request, &sharing::together_with(&request.name, &names), broken.free_in_ms), Exit::Done)

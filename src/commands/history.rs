@@ -164,7 +164,7 @@ fn cells(hold: &PastHold) -> [Cell; 8] {
     let has_failed = hold.result.as_deref().is_some_and(|result| result != "done");
     let tone =
         if has_failed || matches!(hold.why.as_str(), "expired" | "broken") { Tone::Trouble } else { Tone::Plain };
-    let by = hold.broken_by.as_ref().map(|key| format!(" by {}", escaped(key))).unwrap_or_default();
+    let by = hold.broken_by.as_ref().map_or_default(|key| format!(" by {}", escaped(key)));
     let mut details = labels::details(hold.owner.as_deref(), hold.key.as_deref(), &labels::for_people(&hold.metadata));
     details.extend(hold.period.as_deref().map(|period| format!("period {}", in_seconds(period))));
     [
@@ -173,7 +173,7 @@ fn cells(hold: &PastHold) -> [Cell; 8] {
         in_words(hold.held_ms).into(),
         waited(hold).unwrap_or_default().into(),
         labels::with_script(hold.owner.as_deref(), &hold.metadata).into(),
-        (hold.reason.as_deref().map(quoted).unwrap_or_default() + &by).into(),
+        (hold.reason.as_deref().map_or_default(quoted) + &by).into(),
         hold.fence.0.to_string().into(),
         details.join(", ").into(),
     ]
@@ -191,7 +191,7 @@ fn waited(hold: &PastHold) -> Option<String> {
 
 /// With `name_width`, the last cell begins with the lock's name.
 fn row(hold: &PastHold, name_width: Option<usize>) -> [String; 5] {
-    let name = name_width.map(|width| format!("{:width$}  ", escaped(&hold.name))).unwrap_or_default();
+    let name = name_width.map_or_default(|width| format!("{:width$}  ", escaped(&hold.name)));
     let who = labels::in_full(hold.owner.as_deref(), hold.key.as_deref(), &hold.metadata);
     // Scripts expect `released` for a hold without a schedule, so its result is a note.
     let noted_result = hold.result.as_deref().filter(|_| hold.period.is_none());

@@ -120,7 +120,7 @@ fn cells(lock: &Queue) -> [Cell; 4] {
         Some(link) if link.possible_deadlock && link.certain => Cell::new(Tone::Trouble, "a cycle"),
         Some(link) if link.possible_deadlock => Cell::new(Tone::Warning, "perhaps a cycle"),
         _ if lock.paused.is_some() => Cell::new(Tone::Warning, "a pause"),
-        link => link.map(chains::blocker_in_short).unwrap_or_default().into(),
+        link => link.map_or_default(chains::blocker_in_short).into(),
     };
     let longest = Cell::new(lock.tone(), in_words(lock.longest_wait_ms));
     [Cell::name(&lock.name), lock.count_in_words().into(), longest, blocker]

@@ -38,7 +38,7 @@ impl Files {
     pub(crate) fn directory_of<'a>(&'a self, name: &'a str) -> &'a Path {
         match self {
             Self::InDirectory(directory) => directory,
-            Self::AtPath => Path::new(name).parent().filter(|parent| *parent != "").unwrap_or(Path::new(".")),
+            Self::AtPath => Path::new(name).parent().filter(|parent| !parent.is_empty()).unwrap_or(Path::new(".")),
         }
     }
 }

@@ -46,7 +46,7 @@ pub(super) fn check_writable(options: &ServeOptions) -> Result<(), Failure> {
 /// Writes the file, unless it exists. A member runs on if that fails. This blocks the thread.
 pub(super) fn write(replica: &Replica, options: &ServeOptions) {
     let Some(file) = options.existing_cluster_file.as_ref().filter(|file| !file.exists()) else { return };
-    let cluster = replica.cluster_id().map(|id| id.to_string()).unwrap_or_default();
+    let cluster = replica.cluster_id().map_or_default(|id| id.to_string());
     let text = format!("This host has belonged to cluster {cluster}. While this file exists, it creates no other.\n");
     if let Err(error) = create(file, &text) {
         error!(

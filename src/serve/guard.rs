@@ -35,7 +35,7 @@ pub(crate) async fn while_opening<T>(data_dir: &Path, open: impl Future<Output =
 
 fn panic_report(what: &str, location: Option<&Location<'_>>, opening: Option<&Path>) -> (Exit, String) {
     let location = location.map(|location| (location.file(), location.line()));
-    let shown = location.map(|(file, line)| format!(" ({}:{line})", path_from_crate(file))).unwrap_or_default();
+    let shown = location.map_or_default(|(file, line)| format!(" ({}:{line})", path_from_crate(file)));
     let Some(data_dir) = opening else {
         return (Exit::Internal, format!("internal error, the node stops: {what}{shown}"));
     };

@@ -1,6 +1,5 @@
 //! The listening sockets of a node, and its limit of file descriptors.
 
-use std::convert::Infallible;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -55,7 +54,7 @@ pub(super) async fn wait_for_names(options: &ServeOptions) {
         tokio::select! {
             () = wait_for_name("--peer-listen", &options.peer_listen) => {}
             // If that fails, the start reports the same error after the wait.
-            Some(never) = answer_health_checks(options) => match never {},
+            Some(never) = answer_health_checks(options) => never,
         }
     }
 }
@@ -75,11 +74,11 @@ async fn why_not_local(address: &str) -> Option<String> {
     check_local(&address.parse::<Endpoint>().ok().filter(is_name)?).await.err()
 }
 
-async fn answer_health_checks(options: &ServeOptions) -> Option<Infallible> {
+async fn answer_health_checks(options: &ServeOptions) -> Option<!> {
     let listener = listen(lookup_host(&options.listen).await.ok()?.next()?).ok()?;
     let tls = options.tls_dir.as_deref().map(Tls::open).transpose().ok()?;
     let why = "this node waits until the name in --peer-listen resolves to its host: see its log";
-    Some(serve_while_starting(&listener, tls.as_ref(), why).await)
+    serve_while_starting(&listener, tls.as_ref(), why).await
 }
 
 /// Binds a listening socket.

@@ -1,6 +1,5 @@
 //! The comparison of `--join` with the membership, which can change while the options stay the same.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
@@ -22,12 +21,12 @@ use crate::output::logging::STDERR;
 const POLL: Duration = Duration::from_secs(1);
 
 /// Keeps comparing `--join` with the cluster: it should have all members, and no node of another cluster.
-pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addresses) -> Infallible {
+pub(super) async fn follow(replica: &Replica, options: &ServeOptions, own: &Addresses) -> ! {
     match join(follow_addresses(replica, options, own), other_clusters::watch(replica, options, own)).await {}
 }
 
 /// Follows the members' addresses. After each change, stores the host names, and warns of members that `--join` lacks.
-async fn follow_addresses(replica: &Replica, options: &ServeOptions, own: &Addresses) -> Infallible {
+async fn follow_addresses(replica: &Replica, options: &ServeOptions, own: &Addresses) -> ! {
     let mut last = Vec::new();
     loop {
         let view = replica.view();
@@ -122,7 +121,7 @@ async fn unlisted<'a>(mut addresses: Vec<&'a str>, join: &[Endpoint]) -> Vec<&'a
 }
 
 async fn resolve(address: &str) -> Vec<SocketAddr> {
-    lookup_host(address).await.map(Iterator::collect).unwrap_or_default()
+    lookup_host(address).await.map_or_default(Iterator::collect)
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 //! find out at once. So if they stopped, one reused address would stop a cluster that works.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -29,9 +28,9 @@ const ADVICE: &str = "Clients that use both can get the same lock twice. Stop th
     exist, or correct --join. See \"Separate clusters\" in the runbooks";
 
 /// Searches again and again, and reports in the log and through the replica.
-pub(super) async fn watch(replica: &Replica, options: &ServeOptions, own: &Addresses) -> Infallible {
+pub(super) async fn watch(replica: &Replica, options: &ServeOptions, own: &Addresses) -> ! {
     let endpoints = options.join_endpoints();
-    let Some(mine) = replica.cluster_id().filter(|_| !endpoints.is_empty()) else { return pending().await };
+    let Some(mine) = replica.cluster_id().filter(|_| !endpoints.is_empty()) else { pending().await };
     let (mut pause, mut logged_at) = (PAUSE_FIRST, Instant::now());
     loop {
         let found = search(&own.client(&endpoints), mine).await;

@@ -170,5 +170,5 @@ fn gid_of(group: &str) -> Option<u32> {
 /// The stdout of a program of the host. A static binary can't ask the host's directory of users by itself.
 fn output_of(program: &str, args: &[&str]) -> String {
     let output = Command::new(program).args(args).output();
-    output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned()).unwrap_or_default()
+    output.map_or_default(|output| String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -4,7 +4,6 @@
 //! a stopped cluster starts the next node only after this one. So the start also ends if this node can't get ready
 //! without others: it is new and waits for them, or no quorum runs.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::Once;
 use std::time::Duration;
@@ -41,9 +40,9 @@ pub(super) fn data_is_lost() {
 
 /// Ends the start of a node that is not a member yet. If the nodes that it needs are there, it first gets time to enter,
 /// so that a new cluster works when the start of its last node returns.
-pub(super) async fn while_entering(options: &ServeOptions, own: &Addresses) -> Infallible {
+pub(super) async fn while_entering(options: &ServeOptions, own: &Addresses) -> ! {
     if ServiceManager::from_env().is_none() {
-        return pending().await;
+        pending::<!>().await;
     }
     let views = views(&own.client(&options.join_endpoints())).await;
     let can_found = options.may_create_cluster() && views.len() == options.join.len();
@@ -55,7 +54,7 @@ pub(super) async fn while_entering(options: &ServeOptions, own: &Addresses) -> I
 }
 
 /// Ends the start of a node whose name does not resolve, unless its cluster runs without it.
-pub(super) async fn while_waiting_for_dns(options: &ServeOptions) -> Infallible {
+pub(super) async fn while_waiting_for_dns(options: &ServeOptions) -> ! {
     const STATUS: &str = "waiting for DNS: see the log";
     if ServiceManager::from_env().is_some() {
         sleep(ALONE_AFTER).await;
@@ -73,9 +72,9 @@ pub(super) async fn while_waiting_for_dns(options: &ServeOptions) -> Infallible 
 }
 
 /// Says why a member is not ready, and ends its start if it needs nodes that don't run.
-pub(super) async fn while_not_ready(replica: &Replica, own: &Addresses) -> Infallible {
+pub(super) async fn while_not_ready(replica: &Replica, own: &Addresses) -> ! {
     if ServiceManager::from_env().is_none() {
-        return pending().await;
+        pending::<!>().await;
     }
     let (mut leader_seen, mut last, mut has_ended) = (Instant::now(), None, false);
     loop {

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.support.commands import run
 from tests.support.product import LastRelease, Product, under_test
-from tests.support.tools import JAVA, NODE, PHP, PYTHON_PACKAGES, RUBY, Conda, Crate, Debian
+from tests.support.tools import JAVA, NODE, PHP, PYTHON_PACKAGES, RUBY, Conda, Crate, Debian, Rustup
 
 # Neither Debian nor conda-forge has it. Only its busiest crates are optimised.
 CARGO_ABOUT = Crate(
@@ -17,8 +17,8 @@ CARGO_ABOUT = Crate(
 )
 HELM = Conda("kubernetes-helm=4.2.0")
 MDBOOK = Conda("mdbook=0.5.2")
-# For PGO. Its major version must be that of the LLVM in rustc.
-LLVM_TOOLS = Conda("llvm-tools=22")
+# For PGO.
+LLVM_TOOLS = Rustup("llvm-tools")
 IMAGE_TOOLS = Debian("buildah", "gcc", "git", "readelf=binutils"), CARGO_ABOUT
 RELEASE_TOOLS = (
     Debian("composer", "npm"),
@@ -37,10 +37,6 @@ CROSS_TOOLS = Debian(
     "aarch64-linux-gnu-gcc=gcc-aarch64-linux-gnu",
     "/usr/aarch64-linux-gnu/lib/libc.a=libc6-dev-arm64-cross",
     "qemu-aarch64=qemu-user",
-    # The LLVM of Debian's Rust needs these.
-    "/usr/lib/x86_64-linux-gnu/libedit.so.2=libedit2",
-    "/usr/lib/x86_64-linux-gnu/libxml2.so.2=libxml2",
-    "/usr/lib/x86_64-linux-gnu/libz3.so.4=libz3-4",
 )
 BUILD_SECONDS_MAX = 7_200
 # deploy/release takes only a static program, which would need a long build. So this stands in for its `prepare_program`.

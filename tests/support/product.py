@@ -62,11 +62,10 @@ class Product:
 
     def options_for_rustc(self, library: str) -> list[str]:
         """The options that link a library that cargo has built already."""
+        folders = {file.parent for file in self.built_files if file.name.startswith("lib")}
         for file in self.built_files:
             if file.match(f"lib{library}*.rlib"):
-                # Cargo names a copy above `deps` if the library itself was asked for.
-                dependencies = file.parent if file.parent.name == "deps" else file.parent / "deps"
-                return ["--extern", f"{library}={file}", "-L", f"dependency={dependencies}"]
+                return ["--extern", f"{library}={file}", *(f"-Ldependency={folder}" for folder in sorted(folders))]
         raise Unexpected(f"expected: cargo has built {library}")
 
 

@@ -4,7 +4,6 @@ use lockstead_core::keys::{SCOPES_BYTES_MAX, SCOPES_MAX};
 use lockstead_core::{Key, KeyAction, KeyChange, KeyHash, KeyName, Keys, Scope, WallTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use sha2::digest::Output;
 use sha2::{Digest as _, Sha256};
 
 use crate::locks::rfc3339;
@@ -23,16 +22,11 @@ pub fn key_hash(text: &str) -> KeyHash {
 /// The hash as it travels: 64 hex digits.
 #[must_use]
 pub fn key_hash_hex(hash: KeyHash) -> String {
-    format!("{:x}", Output::<Sha256>::from(hash.0))
+    hex::encode(hash.0)
 }
 
 fn parse_hash(text: &str) -> Option<KeyHash> {
-    let mut hash = [0; 32];
-    for (at, byte) in hash.iter_mut().enumerate() {
-        *byte = u8::from_str_radix(text.get(2 * at..2 * at + 2)?, 16).ok()?;
-    }
-    let is_hex = text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-    is_hex.then_some(KeyHash(hash))
+    hex::FromHex::from_hex(text).ok().map(KeyHash)
 }
 
 /// Makes a key. Only whoever made up its secret knows it: the cluster gets the hash.

@@ -12,7 +12,7 @@ use std::process::Command;
 /// When it can neither be found nor built.
 pub fn beside_us() -> io::Result<PathBuf> {
     let binary = place()?;
-    let is_in_a_build = binary.with_file_name("deps").is_dir() && manifest().is_file();
+    let is_in_a_build = binary.parent().is_some_and(is_of_cargo) && manifest().is_file();
     if binary.is_file() && !is_in_a_build {
         Ok(binary)
     } else {
@@ -56,10 +56,14 @@ fn manifest() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.toml")
 }
 
-/// Where it is: beside this program, or one above for a test, which lies in `deps`.
+/// Where it is: beside this program, or for a test, which lies deeper, in the directory of cargo's profile.
 fn place() -> io::Result<PathBuf> {
     let own = std::env::current_exe()?;
     let own_dir = own.parent().unwrap_or(Path::new("."));
-    let dir = if own_dir.ends_with("deps") { own_dir.parent().unwrap_or(own_dir) } else { own_dir };
+    let dir = own_dir.ancestors().find(|dir| is_of_cargo(dir)).unwrap_or(own_dir);
     Ok(dir.join(format!("lockstead{EXE_SUFFIX}")))
+}
+
+fn is_of_cargo(dir: &Path) -> bool {
+    dir.join(".cargo-lock").is_file()
 }

@@ -51,7 +51,7 @@ impl<N: Fn() -> Vec<SocketAddr> + Sync> Secured<N> {
     /// When the cluster does not do in time what the administrator asks.
     pub fn revoke_in_use(&self, name: &str, meanwhile: impl FnOnce()) -> io::Result<Option<String>> {
         let key = format!("lsk_{name}");
-        let sha256 = format!("{:x}", Sha256::digest(&key));
+        let sha256 = hex::encode(Sha256::digest(&key));
         let held = format!("{name} held");
         self.insist(
             "/v1/admin/keys/new",

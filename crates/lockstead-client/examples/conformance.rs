@@ -151,7 +151,7 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
         }
         "get" => {
             let state = client.lock_state(&request.name, Freshness::Linearizable).await?.outcome;
-            let (held, waiters) = state.map(|state| (state.held, state.waiters.len())).unwrap_or_default();
+            let (held, waiters) = state.map_or_default(|state| (state.held, state.waiters.len()));
             let mut seen = json!(held);
             (seen["fences"], seen["waiters"]) = (json!(fences(&held.into_bodies())), json!(waiters));
             seen

@@ -86,7 +86,7 @@ impl Health {
 
 impl State {
     fn health(&self, endpoint: &Endpoint) -> Health {
-        self.health.iter().find(|(known, _)| known == endpoint).map(|(_, health)| *health).unwrap_or_default()
+        self.health.iter().find(|(known, _)| known == endpoint).map_or_default(|(_, health)| *health)
     }
 
     fn health_mut(&mut self, endpoint: &Endpoint) -> Option<&mut Health> {

@@ -76,7 +76,7 @@ impl LockDir {
 
     /// What is known of the holder of the lock `name`, as [`read_metadata`] does of a path. Empty for an invalid name.
     pub fn read_metadata(&self, name: &str) -> Metadata {
-        self.lock_path(name).map(read_metadata).unwrap_or_default()
+        self.lock_path(name).map_or_default(read_metadata)
     }
 }
 

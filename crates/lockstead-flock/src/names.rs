@@ -7,7 +7,6 @@
 //!    `.json`.
 
 use std::ffi::{OsStr, OsString};
-use std::fmt::Write as _;
 use std::os::unix::ffi::OsStrExt;
 
 use sha2::{Digest, Sha256};
@@ -97,9 +96,7 @@ fn hashed(bytes: &[u8]) -> String {
 
 fn push_hex(text: &mut String, mark: char, bytes: &[u8]) {
     text.push(mark);
-    for byte in bytes {
-        let _never_fails = write!(text, "{byte:02x}");
-    }
+    text.push_str(&hex::encode(bytes));
 }
 
 #[cfg(test)]

@@ -130,14 +130,14 @@ mod tests {
         read.next();
         let new = unsent.keep(third.clone());
         assert!(rest_of(stalled).is_none());
-        assert!(rest_of(read) == Some(third.slice(CHUNK_BYTES..)));
-        assert!([later, new].map(rest_of) == [Some(third.clone()), Some(third)]);
+        assert_eq!(rest_of(read), Some(third.slice(CHUNK_BYTES..)));
+        assert_eq!([later, new].map(rest_of), [Some(third.clone()), Some(third)]);
     }
 
     #[test]
     fn a_response_above_the_limit_is_sent_and_one_whose_client_has_left_takes_no_room() {
         let (unsent, large) = (Unsent::default(), response(BYTES_MAX + 1));
-        assert!(rest_of(unsent.keep(large.clone())) == Some(large.clone()));
+        assert_eq!(rest_of(unsent.keep(large.clone())), Some(large.clone()));
         drop(unsent.keep(large));
         assert_eq!(unsent.responses().bytes, 0);
     }

@@ -357,7 +357,7 @@ fn description(job: &JobBody) -> String {
     ];
     let failure = job.last_failure.as_ref().and_then(|run| Some(result_text(run.result.as_deref()?, run.exit_code)));
     let pause = job.paused.as_ref().map(|pause| {
-        let by = pause.by.as_ref().map(|key| format!(" by {}", escaped(key))).unwrap_or_default();
+        let by = pause.by.as_ref().map_or_default(|key| format!(" by {}", escaped(key)));
         format!("{}{by}: {}", time(Some(&pause.at)), quoted(&pause.reason))
     });
     let further = [("failed how", failure), ("overdue after", job.overdue_after_ms.map(in_words)), ("paused", pause)];
@@ -372,8 +372,8 @@ fn is_declaration(run: &RunBody) -> bool {
 
 fn run_line(run: Option<&RunBody>) -> String {
     let Some(run) = run else { return time(None) };
-    let host = run.host.as_ref().map(|host| format!(" on {}", escaped(host))).unwrap_or_default();
-    let took = run.duration_ms.map(|ms| format!(", took {}", in_words(ms))).unwrap_or_default();
+    let host = run.host.as_ref().map_or_default(|host| format!(" on {}", escaped(host)));
+    let took = run.duration_ms.map_or_default(|ms| format!(", took {}", in_words(ms)));
     format!("{}{host}{took}, period {}, fence {}", time(Some(&run.started_at)), time(Some(&run.period)), run.fence.0)
 }
 

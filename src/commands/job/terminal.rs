@@ -42,7 +42,7 @@ pub(super) fn overview(screen: Screen, jobs: &[JobBody]) -> String {
 pub(super) fn description(screen: Screen, job: &JobBody) -> String {
     let moment = |time: &str| format!("{} ({})", from_now(time), in_seconds(time));
     let pause = job.paused.as_ref().map(|pause| {
-        let by = pause.by.as_ref().map(|key| format!(" by {}", escaped(key))).unwrap_or_default();
+        let by = pause.by.as_ref().map_or_default(|key| format!(" by {}", escaped(key)));
         format!("{}{by}: {}", ago(&pause.at), quoted(&pause.reason))
     });
     let last_start = Some(&job.last_start).filter(|run| !is_declaration(run));

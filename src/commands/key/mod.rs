@@ -184,8 +184,8 @@ fn for_a_terminal(screen: Screen, keys: &[KeyBody]) -> String {
             Cell::new(tone, expires),
             escaped(&key.allow.join(", ")).into(),
             ago(&key.changed_at).into(),
-            key.old_until.as_deref().map(from_now).unwrap_or_default().into(),
-            key.locks_max.map(|max| max.to_string()).unwrap_or_default().into(),
+            key.old_until.as_deref().map_or_default(from_now).into(),
+            key.locks_max.map_or_default(|max| max.to_string()).into(),
         ]
     });
     listing(screen, columns, &rows.collect::<Vec<_>>())

@@ -23,7 +23,7 @@ pub(super) fn description(
     let facts = facts_of(cluster, cluster_id, health(cluster, new_roles, unhealthy, endpoints));
     let facts = table(&facts.map(|(name, fact)| [name.to_owned(), fact]));
     let members = member_table(cluster, new_roles, [NODE, ROLE, ANSWERS, LAG, API, VERSION]);
-    let separate = endpoints.separate_clusters(cluster).map(|text| format!("\n{text}\n")).unwrap_or_default();
+    let separate = endpoints.separate_clusters(cluster).map_or_default(|text| format!("\n{text}\n"));
     format!("{facts}\n{separate}{}{}\n{members}", causes(cluster, unhealthy), advice(cluster, cluster_id, new_roles))
 }
 

@@ -142,7 +142,7 @@ pub(super) async fn addresses_for_a_terminal(client: &Client) -> Addresses {
         return Addresses::new();
     }
     let asking = client.endpoints().iter().map(|endpoint| Box::pin(client.cluster_at(endpoint, ANSWER_TIME_MAX)));
-    select_ok(asking).await.map(|(reply, _)| addresses_in(&reply.outcome)).unwrap_or_default()
+    select_ok(asking).await.map_or_default(|(reply, _)| addresses_in(&reply.outcome))
 }
 
 async fn check_ready(api: &ApiArgs, wait: Duration) -> Result<Exit, Failure> {

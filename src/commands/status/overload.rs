@@ -60,7 +60,7 @@ fn of_overload(
 
 fn sentence(title: &str, senders: &[Sender]) -> String {
     let senders = senders.iter().map(|Sender { address, key, count }| {
-        let key = key.as_ref().map(|key| format!(" with key {key}")).unwrap_or_default();
+        let key = key.as_ref().map_or_default(|key| format!(" with key {key}"));
         format!("{count} from {address}{key}")
     });
     let senders = senders.collect::<Vec<_>>().join(", ");

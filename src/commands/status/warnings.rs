@@ -30,7 +30,7 @@ pub(super) fn lines<'a>(views: impl Iterator<Item = &'a Reply<ClusterAnswer>>) -
         let View { mut warnings } = serde_json::from_slice(&view.body).unwrap_or_default();
         warnings.retain(|warning| !lines.contains_key(&warning.node));
         for Warning { node, message } in warnings {
-            let whose = node.map(|id| format!("node {id}: ")).unwrap_or_default();
+            let whose = node.map_or_default(|id| format!("node {id}: "));
             lines.entry(node).or_default().push(escaped(&format!("WARNING: {whose}{message}.")));
         }
     }

@@ -18,7 +18,7 @@ fn info(id: &str) -> Value {
 }
 
 fn call(api: Api, method: &str, options: &str, id: Option<&str>) -> Answer {
-    let body = id.map(|id| info(id).to_string()).unwrap_or_default();
+    let body = id.map_or_default(|id| info(id).to_string());
     api.call(method, &format!("{PATH}{options}"), Some(body.as_bytes()), secs(30)).unwrap()
 }
 

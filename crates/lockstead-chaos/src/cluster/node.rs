@@ -205,7 +205,7 @@ impl Node {
 
     /// What it wrote to stdout and stderr, over all its starts.
     pub fn output(&self) -> String {
-        fs::read(&self.log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default()
+        fs::read(&self.log).map_or_default(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 }
 

@@ -41,7 +41,7 @@ impl Position {
 
     /// The answer to the try, from that to its batch.
     pub(super) fn answer(self, mut response: Answer) -> Answer {
-        let mut own = response.body["answers"].get_mut(self.0).map(Value::take).unwrap_or_default();
+        let mut own = response.body["answers"].get_mut(self.0).map_or_default(Value::take);
         if let Some(status) = own["status"].as_u64().and_then(|status| status.try_into().ok()) {
             (response.status, response.body) = (status, own["body"].take());
         }

@@ -14,7 +14,6 @@
 //! 2. A ticket's number is in the queue, or has a place, or neither. Dropping the ticket removes it, so no place leaks.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -138,7 +137,7 @@ impl Ticket {
 
     /// Shows that the acquire is running, for as long as it has its place. The few acquires that began on a quiet client
     /// can't take all places, so they save the timer.
-    pub(crate) async fn send_heartbeats(&self) -> Infallible {
+    pub(crate) async fn send_heartbeats(&self) -> ! {
         while self.is_busy && self.admission.state().note_heartbeat(self.number) {
             sleep(HEARTBEAT_INTERVAL).await;
         }
@@ -334,7 +333,7 @@ mod tests {
                 left = ticket.until_admitted(Some(start + Duration::from_millis(time_ms))) => {
                     assert_eq!((left, start.elapsed().as_millis()), (Err(TurnedAway), queued_ms));
                 }
-                never = admitted[SIZE_FIRST - 1].send_heartbeats() => match never {},
+                never = admitted[SIZE_FIRST - 1].send_heartbeats() => never,
             }
         }
     }

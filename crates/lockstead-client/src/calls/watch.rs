@@ -185,7 +185,7 @@ impl Client {
             Watched::Name(name) => ("name", name.as_str()),
             Watched::Prefix(prefix) => ("prefix", prefix.as_str()),
         };
-        let (since, limit) = (since.map(time_text).unwrap_or_default(), limit.to_string());
+        let (since, limit) = (since.map_or_default(time_text), limit.to_string());
         let optional = [("since", since.as_str()), ("after", after)].into_iter().filter(|(_, value)| !value.is_empty());
         self.nodes.ask(HISTORY_PATH, &[locks, ("limit", &limit)].into_iter().chain(optional).collect::<Vec<_>>()).await
     }
@@ -307,7 +307,7 @@ impl Watch {
     /// Tries one endpoint after the other. `None` if there is an outage to report first.
     async fn open(&mut self) -> Result<Option<Stream>, CallError> {
         let (begun, time_max, nodes) = (Instant::now(), self.client.config.timeout, self.client.endpoints().len());
-        let after = self.last_id.as_deref().map(|id| format!("&after={}", percent_encoded(id))).unwrap_or_default();
+        let after = self.last_id.as_deref().map_or_default(|id| format!("&after={}", percent_encoded(id)));
         let call = Call { check: |_| false, ..Call::get_any(format!("{}{after}", self.path)) };
         // At first, a silent node must leave time for the others.
         let share = time_max.checked_div(u32::try_from(nodes).unwrap_or(u32::MAX)).filter(|_| !self.has_opened);

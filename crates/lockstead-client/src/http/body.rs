@@ -3,7 +3,6 @@
 //! The request of a waiter gets its `queued_ms` only when it is sent, so that the time for a connection,
 //! or for a turn in a lane, doesn't cost the waiter its place.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -46,9 +45,9 @@ impl RequestBody {
 
 impl Body for RequestBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
-    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    fn poll_frame(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         Poll::Ready((!self.json.is_empty()).then(|| Ok(Frame::data(self.take()))))
     }
 

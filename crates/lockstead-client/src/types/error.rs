@@ -140,7 +140,7 @@ impl CallError {
 
     /// An acquire got no place in time. `trouble` is what went wrong last.
     pub(crate) fn turned_away(trouble: Option<String>) -> Self {
-        let trouble = trouble.map(|trouble| format!(" ({trouble})")).unwrap_or_default();
+        let trouble = trouble.map_or_default(|trouble| format!(" ({trouble})"));
         let last = format!(
             "nothing was sent, because the cluster is overloaded or down: it has not kept up with the earlier acquires \
              of this client{trouble}"
@@ -199,7 +199,7 @@ pub struct Unconfirmed {
 }
 
 fn in_brackets(text: Option<&str>) -> String {
-    text.map(|text| format!(" ({text})")).unwrap_or_default()
+    text.map_or_default(|text| format!(" ({text})"))
 }
 
 impl From<Unconfirmed> for ReleaseError {

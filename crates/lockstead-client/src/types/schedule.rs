@@ -142,7 +142,7 @@ impl fmt::Display for AlreadyDone {
         let period = time_text(self.period);
         write!(f, "already done for the period {period}")?;
         let Some(run) = &self.last_success else { return Ok(()) };
-        let host = run.host.as_ref().map(|host| format!(" on {host:?}")).unwrap_or_default();
+        let host = run.host.as_ref().map_or_default(|host| format!(" on {host:?}"));
         write!(f, ": it ran{host} at {} with fence {}", run.started_at, run.fence.0)?;
         if run.period == period { Ok(()) } else { write!(f, ", for the period {}", run.period) }
     }

@@ -122,7 +122,7 @@ impl Collector for PrefixMetrics {
             }
         }
 
-        let censuses = self.gauges().clone().map(|(_, censuses)| censuses).unwrap_or_default();
+        let censuses = self.gauges().clone().map_or_default(|(_, censuses)| censuses);
         let count = |of: fn(&Census) -> u64| censuses.iter().map(move |it| ConstGauge::new(of(it)));
         let time = |of: fn(&Census) -> u64| censuses.iter().map(move |it| ConstGauge::new(seconds(of(it))));
         self.family(encoder, ("prefix_held", "Holds that are in use."), count(|it| it.held))?;

@@ -116,7 +116,7 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
     if route.is_audited() {
         // Begin the line now, so that it is written even if the client leaves. The handler fills in the object.
         line = shared.gate.begin_audit_line(&by, sender, format!("{method} {:.PATH_CHARS_MAX$}", request.uri().path()));
-        request.extensions_mut().insert(line.as_ref().map(|line| line.object.clone()).unwrap_or_default());
+        request.extensions_mut().insert(line.as_ref().map_or_default(|line| line.object.clone()));
     }
     let response: Response = match admitted {
         Ok(()) => {

@@ -49,7 +49,7 @@ impl<N: Locks> Shared<N> {
                 format!("the lock expired at {ended_at}: it was not renewed within its TTL of {ttl}")
             }
             Ending::Broken => {
-                let key = broken_by.as_ref().map(|key| format!(" with the key {key}")).unwrap_or_default();
+                let key = broken_by.as_ref().map_or_default(|key| format!(" with the key {key}"));
                 format!("the lock was broken at {ended_at}{key}: {:?}", reason.as_deref().unwrap_or_default())
             }
             Ending::Released => format!("the lock was released already, at {ended_at}"),

@@ -83,7 +83,7 @@ impl Body for ObservedBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.as_ref().map(Incoming::size_hint).unwrap_or_default()
+        self.body.as_ref().map_or_default(Incoming::size_hint)
     }
 }
 

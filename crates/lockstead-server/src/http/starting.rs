@@ -1,6 +1,5 @@
 //! Health checks of a node that listens, but can't open its data yet. Without them a supervisor would kill it.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,7 +28,7 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Answers `/livez` with 200, and all else with 503 and `why`, until it is dropped. Anybody can read `why`.
 ///
 /// Each connection ends after one response, so that the client's next request can reach the real server.
-pub async fn serve_while_starting(listener: &TcpListener, tls: Option<&Tls>, why: &'static str) -> Infallible {
+pub async fn serve_while_starting(listener: &TcpListener, tls: Option<&Tls>, why: &'static str) -> ! {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     // Connections that linger have their own slots, so that they never keep a health check waiting.
     let linger_slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
@@ -60,7 +59,7 @@ pub async fn serve_while_starting(listener: &TcpListener, tls: Option<&Tls>, why
 async fn serve_once(stream: impl AsyncRead + AsyncWrite + Unpin, why: &'static str) {
     let service = service_fn(move |request| async move {
         let response = respond(request.uri().path(), why);
-        Ok::<_, Infallible>(if is_event_source(&request) { outage_as_stream(response).await } else { response })
+        Ok::<_, !>(if is_event_source(&request) { outage_as_stream(response).await } else { response })
     });
     let _client_left = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
 }

@@ -162,7 +162,7 @@ impl Scripts {
 
 /// The SHA-1 by which clients name a script.
 pub(super) fn sha_of(source: &[u8]) -> Vec<u8> {
-    format!("{:x}", Sha1::digest(source)).into_bytes()
+    hex::encode(Sha1::digest(source)).into_bytes()
 }
 
 fn work(queue: &Mutex<Receiver<Evaluation>>) {

@@ -90,7 +90,7 @@ impl Programs {
     }
 
     /// Frees the locks with long TTLs that the programs were allowed to leave, until the future is dropped.
-    pub(crate) async fn keep_freeing(&self) -> std::convert::Infallible {
+    pub(crate) async fn keep_freeing(&self) -> ! {
         loop {
             let free = |hold: &Hold| Break { holder_is_dead: true, ..break_of(hold.lock.clone(), hold.fence) };
             let is_long = |hold: &&Hold| hold.ttl.as_ms() > TTL_MS_MAX;

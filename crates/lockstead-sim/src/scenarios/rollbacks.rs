@@ -189,7 +189,7 @@ async fn check_latest_stops(stage: &Stage, latest: Damage) {
         stage.world.start(3);
         stage.until("node 3 stops", 5_000, || !is_running(stage, 3) || stage.is_ready(3)).await;
         assert!(!is_running(stage, 3) && Stage::has_logged(3, DIFFERS));
-        assert!(stored(stage, 3) == before);
+        assert_eq!(stored(stage, 3), before);
         write(stage, 1).await;
     }
 }
@@ -287,6 +287,6 @@ fn a_majority_stops_if_a_node_with_a_later_term_and_another_history_comes_to_lea
         stage.heal(killed);
         stage.until("the former leader stops", 10_000, || !is_running(&stage, leader)).await;
         assert!(Stage::has_logged(1, DIFFERS) && Stage::has_logged(2, DIFFERS) && is_running(&stage, 3));
-        assert!(stored(&stage, follower).0.0 == before.0.0);
+        assert_eq!(stored(&stage, follower).0.0, before.0.0);
     });
 }

@@ -173,7 +173,7 @@ impl Restarted {
 
     /// As [`Self::ask`], with an API key, or else as the administrator.
     fn ask_as(&self, key: Option<&str>, node: &Node, method: &str, path: &str, body: &Value) -> Answer {
-        let header = key.map(|key| format!("authorization: Bearer {key}\r\n")).unwrap_or_default();
+        let header = key.map_or_default(|key| format!("authorization: Bearer {key}\r\n"));
         let body = (!body.is_null()).then(|| body.to_string());
         let bytes = request_with(&header, method, path, body.as_deref().map(str::as_bytes));
         let give_up = now() + secs(60);

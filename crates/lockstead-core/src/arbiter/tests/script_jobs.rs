@@ -377,7 +377,7 @@ fn a_full_table_takes_every_result_and_stays_within_its_bytes() {
     let mut bytes = vec![7];
     script.table.jobs().encode_onto(&mut bytes);
     assert!(bytes.len() as u64 <= JOBS_BYTES_MAX);
-    assert!(Jobs::decode_behind(&bytes) == Ok((7_u8, script.table.jobs().clone())));
+    assert_eq!(Jobs::decode_behind(&bytes), Ok((7_u8, script.table.jobs().clone())));
 }
 
 fn line() -> impl Strategy<Value = String> {

@@ -76,9 +76,8 @@ impl Members {
 
     fn away_note(&self, plan: &Plan) -> String {
         let away = plan.away.filter(|away| plan.voters.contains(away));
-        away.map(|away| {
+        away.map_or_default(|away| {
             format!(", and {} will be away until it is started at its new addresses", self.node.named(away))
         })
-        .unwrap_or_default()
     }
 }

@@ -56,6 +56,7 @@ impl Plan {
 
     /// Commits the change. A change of the voters goes through a joint membership, although openraft would take one
     /// voter in one step: so all releases change voters by one rule, and finish what another has begun.
+    #[expect(clippy::result_large_err, reason = "the error is openraft's")]
     pub(super) async fn commit(self, raft: &Raft) -> Result<(), RaftError<TypeConfig, ClientWriteError<TypeConfig>>> {
         let current = Arc::clone(&raft.server_metrics().borrow_watched().membership_config);
         let only_after = |last_membership_log_id| [Precondition::LastMembershipLogId { last_membership_log_id }];

@@ -77,7 +77,7 @@ impl Leaders<'_> {
     pub(crate) async fn next(&mut self) -> Option<Leader> {
         let known = Leader::known(&self.node.raft.server_metrics()).filter(|_| self.last.is_none());
         let found = if let Some(known) = known.filter(|_| !self.node.draining.is_cancelled()) {
-            Some(known).filter(|_| Instant::now() < self.ends)
+            (Instant::now() < self.ends).then_some(known)
         } else {
             self.wait().await
         }?;

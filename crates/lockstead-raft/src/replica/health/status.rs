@@ -25,7 +25,7 @@ impl Health {
                 state.snapshot_view(),
             )
         });
-        let waits = Some(&self.node.metrics.waits).filter(|_| metrics.state.is_leader());
+        let waits = metrics.state.is_leader().then_some(&self.node.metrics.waits);
         let (tail_entries, tail_bytes) = self.node.log.tail_stats();
         ClusterAnswer {
             // A founder that was interrupted has a cluster id but no cluster yet, so the id is not shown.

@@ -31,7 +31,7 @@ impl Unsynced {
 
     /// Zero if all changes are durable.
     pub(super) fn age(&self) -> Duration {
-        self.0.borrow().queued_at.front().map(Instant::elapsed).unwrap_or_default()
+        self.0.borrow().queued_at.front().map_or_default(Instant::elapsed)
     }
 
     pub(super) fn until_synced(&self) -> impl Future<Output = ()> + Send {

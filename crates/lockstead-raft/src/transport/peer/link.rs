@@ -40,7 +40,7 @@ struct LinkContext {
 
 impl LinkContext {
     fn start_client(&self, connection: Connection) -> Arc<CallClient> {
-        let overtaken = connection.peer().map(|peer| peer.overtaken().clone()).unwrap_or_default();
+        let overtaken = connection.peer().map_or_default(|peer| peer.overtaken().clone());
         let (client, running) = CallClient::new(connection, self.timing);
         let stop = self.stop.clone();
         let running = async move { stop.run_until_cancelled(overtaken.run_until_cancelled(running)).await };

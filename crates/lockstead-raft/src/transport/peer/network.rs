@@ -94,7 +94,7 @@ impl PeerNetworkFactory {
     fn left(&self, target: NodeId, member: &Member) -> PeerConnection {
         let left = lock(&self.left).remove(&target);
         let left = left.filter(|left| left.since.elapsed() < UNUSED_MAX && left.member == *member);
-        left.map(|left| left.connection).unwrap_or_default()
+        left.map_or_default(|left| left.connection)
     }
 
     fn dial(&self, target: NodeId, member: Member) -> Dialing {
@@ -183,7 +183,7 @@ impl PeerNetwork {
         let promise = Acknowledged::of(&call);
         let peer = connection.peer().cloned();
         let exchanged = exchange(&mut connection, self.calls, call, silence_max);
-        let overtaken = peer.as_ref().map(|peer| peer.overtaken().clone()).unwrap_or_default();
+        let overtaken = peer.as_ref().map_or_default(|peer| peer.overtaken().clone());
         let answered = overtaken.run_until_cancelled(exchanged).await;
         // What an overtaken process says does not count any more, also if it came in the same moment.
         let answered = answered.filter(|_| !overtaken.is_cancelled()).unwrap_or_else(|| Err(is_overtaken()));

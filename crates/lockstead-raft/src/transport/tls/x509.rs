@@ -43,7 +43,7 @@ impl CertificateInfo {
         let [_serial, _algorithm, issuer, validity, subject, _key] = required[..] else { return None };
         let validity: Validity = validity.decode_as().ok()?;
         let extensions = optional.last().and_then(|last| Vec::from_der(last.value()).ok()).unwrap_or_default();
-        let text = |name: AnyRef<'_>| name.decode_as::<Name>().map(|name| name.to_string()).unwrap_or_default();
+        let text = |name: AnyRef<'_>| name.decode_as::<Name>().map_or_default(|name| name.to_string());
         let names = extension::<SubjectAltName>(&extensions).unwrap_or_default();
         let usages = extension::<ExtendedKeyUsage>(&extensions);
         Some(Self {

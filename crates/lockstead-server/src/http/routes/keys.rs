@@ -117,7 +117,7 @@ fn audited(change: &KeyChange) -> String {
     match &change.action {
         KeyAction::New { hash: _, scopes, expires_in_ms, locks_max } => {
             let expires = expires_in_ms.map_or_else(|| "never".to_owned(), |ms| format!("in {ms} ms"));
-            let locks = locks_max.map(|max| format!(", holds up to {max} locks")).unwrap_or_default();
+            let locks = locks_max.map_or_default(|max| format!(", holds up to {max} locks"));
             format!("key {name} (allows {scopes:?}, expires {expires}{locks})")
         }
         KeyAction::Rotate { hash: _, overlap_ms } => format!("key {name} (the old secret works for {overlap_ms} ms)"),

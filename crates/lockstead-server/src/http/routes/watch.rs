@@ -1,6 +1,5 @@
 //! The routes that show locks over time: watch and history.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::Extension;
@@ -86,7 +85,7 @@ async fn watch<N: Node>(
     let watcher = Box::pin(Watcher::begin(shared, sender, by.0, query)).await?;
     let chunks = futures::stream::unfold(watcher, async |mut watcher| {
         let chunk = watcher.next_chunk().await?;
-        Some((Ok::<_, Infallible>(chunk), watcher))
+        Some((Ok::<_, !>(chunk), watcher))
     });
     // Without the last two headers, caches and nginx hold events back.
     let headers = [("content-type", EVENT_STREAM), ("cache-control", "no-store"), ("x-accel-buffering", "no")];

@@ -160,7 +160,7 @@ impl World {
     fn take_verdict(&mut self, by: &str, verdict: PeerVerdict<'_>) -> String {
         let now = self.now().instant;
         let reaction = self.elector.right_to_vote.take_verdict(number(by), verdict, now);
-        reaction.map(|reaction| format!("{reaction:?}")).unwrap_or_default()
+        reaction.map_or_default(|reaction| format!("{reaction:?}"))
     }
 
     fn set_vote(&mut self, vote: Vote) {
