@@ -11,14 +11,13 @@ class ExitOnLoss {
   private static final Logger LOGGER = Logger.getLogger("lockstead");
 
   public static void main(String[] arguments) throws InterruptedException {
-    LOGGER.setFilter(
-        record -> {
-          LockSupport.parkNanos(Duration.ofMillis(30).toNanos());
-          if (record.getMessage().contains("was lost")) {
-            Runtime.getRuntime().halt(0);
-          }
-          return true;
-        });
+    LOGGER.setFilter(record -> {
+      LockSupport.parkNanos(Duration.ofMillis(30).toNanos());
+      if (record.getMessage().contains("was lost")) {
+        Runtime.getRuntime().halt(0);
+      }
+      return true;
+    });
     var client = LocksteadClient.create();
     Guard guard = client.lock("exit", LockOptions.defaults().ttl(Duration.ofSeconds(8)));
     // While the client starts the later callbacks, the first one has time to begin the exit.

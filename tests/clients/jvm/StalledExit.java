@@ -13,14 +13,13 @@ class StalledExit {
 
   public static void main(String[] arguments) throws InterruptedException {
     CountDownLatch stalled = new CountDownLatch(1);
-    LOGGER.setFilter(
-        record -> {
-          if (record.getMessage().contains("was lost")) {
-            stalled.countDown();
-            new Semaphore(0).acquireUninterruptibly();
-          }
-          return true;
-        });
+    LOGGER.setFilter(record -> {
+      if (record.getMessage().contains("was lost")) {
+        stalled.countDown();
+        new Semaphore(0).acquireUninterruptibly();
+      }
+      return true;
+    });
     var client = LocksteadClient.create();
     Guard guard = client.lock("stalled/exit", LockOptions.defaults().ttl(Duration.ofSeconds(8)));
     CountDownLatch told = new CountDownLatch(1);

@@ -15,12 +15,11 @@ class StalledLog {
   public static void main(String[] arguments) throws InterruptedException {
     Semaphore never = new Semaphore(0);
     CountDownLatch stalled = new CountDownLatch(1);
-    LOGGER.setFilter(
-        record -> {
-          stalled.countDown();
-          never.acquireUninterruptibly();
-          return true;
-        });
+    LOGGER.setFilter(record -> {
+      stalled.countDown();
+      never.acquireUninterruptibly();
+      return true;
+    });
     var client = LocksteadClient.create();
     var options = LockOptions.defaults().ttl(Duration.ofSeconds(8));
     Guard lasting = client.lock("stalled/lasting", options);

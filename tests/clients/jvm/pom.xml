@@ -20,12 +20,12 @@
         <dependency>
           <groupId>org.junit.jupiter</groupId>
           <artifactId>junit-jupiter</artifactId>
-          <version>5.14.5</version>
+          <version>6.1.3</version>
         </dependency>
         <dependency>
           <groupId>org.junit.platform</groupId>
           <artifactId>junit-platform-console</artifactId>
-          <version>1.14.5</version>
+          <version>6.1.3</version>
         </dependency>
       </dependencies>
     </profile>
@@ -64,12 +64,12 @@
         <dependency>
           <groupId>org.jetbrains.kotlin</groupId>
           <artifactId>kotlin-compiler-embeddable</artifactId>
-          <version>2.2.20</version>
+          <version>2.5.0</version>
         </dependency>
         <dependency>
           <groupId>org.jetbrains.kotlinx</groupId>
           <artifactId>kotlinx-coroutines-core-jvm</artifactId>
-          <version>1.10.2</version>
+          <version>1.11.0</version>
         </dependency>
       </dependencies>
     </profile>

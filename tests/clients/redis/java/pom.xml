@@ -11,12 +11,12 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
-      <version>5.14.5</version>
+      <version>6.1.3</version>
     </dependency>
     <dependency>
       <groupId>org.junit.platform</groupId>
       <artifactId>junit-platform-console</artifactId>
-      <version>1.14.5</version>
+      <version>6.1.3</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
@@ -32,12 +32,12 @@
         <dependency>
           <groupId>org.redisson</groupId>
           <artifactId>redisson</artifactId>
-          <version>4.8.0</version>
+          <version>4.9.0</version>
         </dependency>
         <dependency>
           <groupId>org.springframework.integration</groupId>
           <artifactId>spring-integration-redis</artifactId>
-          <version>7.2.0</version>
+          <version>7.2.1</version>
         </dependency>
         <dependency>
           <groupId>redis.clients</groupId>
@@ -62,17 +62,17 @@
         <dependency>
           <groupId>org.springframework.boot</groupId>
           <artifactId>spring-boot-data-redis</artifactId>
-          <version>4.2.0</version>
+          <version>4.2.1</version>
         </dependency>
         <dependency>
           <groupId>org.springframework.boot</groupId>
           <artifactId>spring-boot-autoconfigure</artifactId>
-          <version>4.2.0</version>
+          <version>4.2.1</version>
         </dependency>
         <dependency>
           <groupId>org.springframework.integration</groupId>
           <artifactId>spring-integration-redis</artifactId>
-          <version>7.2.0</version>
+          <version>7.2.1</version>
         </dependency>
       </dependencies>
     </profile>

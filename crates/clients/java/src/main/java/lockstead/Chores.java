@@ -28,11 +28,10 @@ final class Chores {
     long nowMs = Clock.nowMs();
     CountDownLatch ended = new CountDownLatch(1);
     try {
-      pool.execute(
-          () -> {
-            send(name, request, nowMs + TRY_MS_MAX);
-            ended.countDown();
-          });
+      pool.execute(() -> {
+        send(name, request, nowMs + TRY_MS_MAX);
+        ended.countDown();
+      });
       Threads.uninterruptibly(() -> ended.await(nowMs + waitMs - Clock.nowMs(), MILLISECONDS));
     } catch (RejectedExecutionException e) {
       if (!cluster.isClosed()) {

@@ -7,7 +7,6 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.stream.Stream;
-import org.jspecify.annotations.Nullable;
 
 /**
  * The locks and the terms that an acquire asks for, checked.
@@ -21,23 +20,7 @@ record Claim(List<String> names, boolean isPool, LockOptions options) {
   /**
    * Acquires with an owner get the same token if this is equal. An exclusive lock is 1 permit of 1.
    */
-  record Terms(String owner, Set<String> names, long permits, long limit) {
-    // Java 17 keeps the class loader of a record whose generated equals or hashCode has run. So
-    // the client calls none of those.
-    @Override
-    public boolean equals(@Nullable Object other) {
-      return other instanceof Terms terms && terms.parts().equals(parts());
-    }
-
-    @Override
-    public int hashCode() {
-      return parts().hashCode();
-    }
-
-    private List<?> parts() {
-      return List.of(owner, names, permits, limit);
-    }
-  }
+  record Terms(String owner, Set<String> names, long permits, long limit) {}
 
   /**
    * The cluster checks all that it can see. These are the rules that it can't, or can't name by our

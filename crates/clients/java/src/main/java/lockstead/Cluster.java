@@ -166,12 +166,11 @@ final class Cluster {
   private void probe(Node node, String cluster) {
     var route = Exchange.Route.toAnyCluster(node, (shown, leader) -> shown.equals(cluster));
     Exchange probe = transport.send(route, Request.LIVEZ, null);
-    probe.reply.thenAccept(
-        reply -> {
-          if (reply.isSuccess()) {
-            namedLeader = node;
-          }
-        });
+    probe.reply.thenAccept(reply -> {
+      if (reply.isSuccess()) {
+        namedLeader = node;
+      }
+    });
     threads.after(Transport.RESPONSE_MS_MAX, probe::cancel);
   }
 

@@ -1,14 +1,7 @@
 package lockstead;
 
-import com.fasterxml.jackson.core.JsonFactory;
-import com.fasterxml.jackson.core.JsonGenerator;
-import com.fasterxml.jackson.core.JsonParser;
-import com.fasterxml.jackson.core.JsonToken;
-import com.fasterxml.jackson.core.util.JsonRecyclerPools;
 import java.io.ByteArrayOutputStream;
-import java.io.IOException;
 import java.io.Serializable;
-import java.io.UncheckedIOException;
 import java.time.DateTimeException;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -19,6 +12,14 @@ import java.util.Optional;
 import java.util.function.LongSupplier;
 import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.JsonGenerator;
+import tools.jackson.core.JsonParser;
+import tools.jackson.core.JsonToken;
+import tools.jackson.core.ObjectReadContext;
+import tools.jackson.core.ObjectWriteContext;
+import tools.jackson.core.json.JsonFactory;
+import tools.jackson.core.util.JsonRecyclerPools;
 
 /**
  * A JSON object. A field that is missing or has another type reads as empty, zero or false, so each
@@ -45,21 +46,21 @@ final class Json implements Serializable {
 
   /** Returns null unless the bytes are exactly one object. */
   static @Nullable Json parse(byte[] bytes) {
-    try (JsonParser parser = FACTORY.createParser(bytes)) {
+    try (JsonParser parser = FACTORY.createParser(ObjectReadContext.empty(), bytes)) {
       boolean isObject = parser.nextToken() == JsonToken.START_OBJECT;
       return isObject && read(parser) instanceof Json json && parser.nextToken() == null
           ? json
           : null;
-    } catch (IOException e) {
+    } catch (JacksonException _) {
       return null;
     }
   }
 
-  private static @Nullable Object read(JsonParser parser) throws IOException {
+  private static @Nullable Object read(JsonParser parser) {
     return switch (parser.currentToken()) {
       case START_OBJECT -> {
         Map<String, Object> fields = new LinkedHashMap<>();
-        for (String name; (name = parser.nextFieldName()) != null; ) {
+        for (String name; (name = parser.nextName()) != null; ) {
           parser.nextToken();
           Object value = read(parser);
           if (value != null) {
@@ -75,7 +76,7 @@ final class Json implements Serializable {
         }
         yield items;
       }
-      case VALUE_STRING -> parser.getText();
+      case VALUE_STRING -> parser.getString();
       case VALUE_NUMBER_INT, VALUE_NUMBER_FLOAT -> parser.getNumberValue();
       case VALUE_TRUE, VALUE_FALSE -> parser.getBooleanValue();
       default -> null;
@@ -84,32 +85,33 @@ final class Json implements Serializable {
 
   static byte[] encode(Map<String, ?> fields) {
     ByteArrayOutputStream bytes = new ByteArrayOutputStream(256);
-    try (JsonGenerator generator = FACTORY.createGenerator(bytes)) {
+    try (JsonGenerator generator = FACTORY.createGenerator(ObjectWriteContext.empty(), bytes)) {
       write(generator, fields);
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
     }
     return bytes.toByteArray();
   }
 
-  private static void write(JsonGenerator generator, Object value) throws IOException {
-    if (value instanceof Map<?, ?> fields) {
-      generator.writeStartObject();
-      for (Map.Entry<?, ?> field : fields.entrySet()) {
-        generator.writeFieldName((String) field.getKey());
-        write(generator, field.getValue());
+  private static void write(JsonGenerator generator, Object value) {
+    switch (value) {
+      case Map<?, ?> fields -> {
+        generator.writeStartObject();
+        for (Map.Entry<?, ?> field : fields.entrySet()) {
+          generator.writeName((String) field.getKey());
+          write(generator, field.getValue());
+        }
+        generator.writeEndObject();
       }
-      generator.writeEndObject();
-    } else if (value instanceof List<?> items) {
-      generator.writeStartArray();
-      for (Object item : items) {
-        write(generator, item);
+      case List<?> items -> {
+        generator.writeStartArray();
+        for (Object item : items) {
+          write(generator, item);
+        }
+        generator.writeEndArray();
       }
-      generator.writeEndArray();
-    } else if (value instanceof LongSupplier number) {
-      generator.writeNumber(number.getAsLong());
-    } else {
-      generator.writeObject(value);
+      case LongSupplier number -> generator.writeNumber(number.getAsLong());
+      case Number number -> generator.writeNumber(number.toString());
+      case Boolean flag -> generator.writeBoolean(flag);
+      default -> generator.writeString((String) value);
     }
   }
 

@@ -66,7 +66,7 @@ final class LagMeter {
 
   void start() {
     if (setDue()) {
-      var unused = cluster.threads.after(TICK_MS, this::check);
+      var _ = cluster.threads.after(TICK_MS, this::check);
     }
   }
 

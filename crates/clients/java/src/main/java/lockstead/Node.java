@@ -48,13 +48,12 @@ final class Node {
       if (!text.isEmpty()) {
         Node node =
             parse(text)
-                .orElseThrow(
-                    () ->
-                        new IllegalArgumentException(
-                            "endpoint "
-                                + (nodes.size() + 1)
-                                + " is not an address like http://10.0.0.1:7401"
-                                + (text.contains("_") ? ": Java allows no _ in a host name" : "")));
+                .orElseThrow(() ->
+                    new IllegalArgumentException(
+                        "endpoint "
+                            + (nodes.size() + 1)
+                            + " is not an address like http://10.0.0.1:7401"
+                            + (text.contains("_") ? ": Java allows no _ in a host name" : "")));
         nodes.putIfAbsent(node.url, node);
       }
     }

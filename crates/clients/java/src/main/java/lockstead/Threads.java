@@ -140,10 +140,9 @@ final class Threads {
 
   /** Returns whether the thread has ended in time. */
   static boolean join(Thread thread, long giveUpAtMs) {
-    return uninterruptibly(
-        () -> {
-          thread.join(Math.max(giveUpAtMs - Clock.nowMs(), 1));
-          return !thread.isAlive();
-        });
+    return uninterruptibly(() -> {
+      thread.join(Math.max(giveUpAtMs - Clock.nowMs(), 1));
+      return !thread.isAlive();
+    });
   }
 }

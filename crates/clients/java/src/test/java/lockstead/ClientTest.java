@@ -76,10 +76,9 @@ class ClientTest extends ClusterTest {
     CompletableFuture<Void> mayReturn = new CompletableFuture<>();
     CountDownLatch told = new CountDownLatch(1);
     broken.onLost(loss -> mayReturn.join());
-    broken.onLost(
-        loss -> {
-          throw new IllegalStateException("a test");
-        });
+    broken.onLost(loss -> {
+      throw new IllegalStateException("a test");
+    });
     broken.onLost(loss -> told.countDown());
     breakLock(broken.name(), broken.fence());
     told.await();

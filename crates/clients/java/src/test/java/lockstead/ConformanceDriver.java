@@ -277,14 +277,13 @@ final class ConformanceDriver {
 
   private Map<String, ?> cancel(Json request) throws Exception {
     FutureTask<Map<String, ?>> call =
-        new FutureTask<>(
-            () -> {
-              try {
-                return lock(request);
-              } catch (InterruptedException e) {
-                return Map.of("cancelled", true);
-              }
-            });
+        new FutureTask<>(() -> {
+          try {
+            return lock(request);
+          } catch (InterruptedException e) {
+            return Map.of("cancelled", true);
+          }
+        });
     Thread caller = start(call);
     TimeUnit.NANOSECONDS.timedJoin(caller, seconds(request.get("after")).toNanos());
     caller.interrupt();
@@ -303,16 +302,15 @@ final class ConformanceDriver {
       String name =
           request.string("prefix") + i % request.number(request.has("locks") ? "locks" : "count");
       calls.add(
-          new FutureTask<>(
-              () -> {
-                go.await();
-                try {
-                  take(name, request).close();
-                  return "done";
-                } catch (LocksteadException e) {
-                  return e.getMessage().contains("nothing was sent") ? "unsent" : "failed";
-                }
-              }));
+          new FutureTask<>(() -> {
+            go.await();
+            try {
+              take(name, request).close();
+              return "done";
+            } catch (LocksteadException e) {
+              return e.getMessage().contains("nothing was sent") ? "unsent" : "failed";
+            }
+          }));
       start(calls.get(i));
     }
     go.countDown();
@@ -344,15 +342,14 @@ final class ConformanceDriver {
   private static Map<String, ?> shown(LockState lock) {
     List<?> holders =
         lock.holders().stream()
-            .map(
-                hold ->
-                    Map.of(
-                        "names",
-                        hold.names(),
-                        "permits",
-                        hold.permits(),
-                        "limit",
-                        hold.limit().isPresent() ? hold.limit().getAsInt() : NULL))
+            .map(hold ->
+                Map.of(
+                    "names",
+                    hold.names(),
+                    "permits",
+                    hold.permits(),
+                    "limit",
+                    hold.limit().isPresent() ? hold.limit().getAsInt() : NULL))
             .toList();
     return Map.of(
         "fences", fences(lock),
@@ -375,9 +372,8 @@ final class ConformanceDriver {
   private static Map<String, ?> shown(Event event) {
     List<?> holds =
         event.holds().stream()
-            .map(
-                hold ->
-                    Map.of("name", hold.name(), "fence", hold.fence(), "why", text(event.why())))
+            .map(hold ->
+                Map.of("name", hold.name(), "fence", hold.fence(), "why", text(event.why())))
             .toList();
     String type = event.type().name().toLowerCase(Locale.ROOT);
     return Map.of(

@@ -16,9 +16,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledForJreRange;
 import org.junit.jupiter.api.condition.EnabledIfEnvironmentVariable;
-import org.junit.jupiter.api.condition.JRE;
 
 @EnabledIfEnvironmentVariable(named = "LOCKSTEAD_ENDPOINTS", matches = ".+")
 class FencedLockTest extends ClusterTest {
@@ -66,15 +64,11 @@ class FencedLockTest extends ClusterTest {
   }
 
   @Test
-  @EnabledForJreRange(min = JRE.JAVA_21)
   void virtualThreadsWaitWithoutAPlatformThreadEach() throws Exception {
     var threads = ManagementFactory.getThreadMXBean();
     threads.resetPeakThreadCount();
     int before = threads.getThreadCount() + Runtime.getRuntime().availableProcessors();
-    countUnderLock(
-        (ExecutorService) Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null),
-        300,
-        1);
+    countUnderLock(Executors.newVirtualThreadPerTaskExecutor(), 300, 1);
     assertTrue(
         threads.getPeakThreadCount() < before + 50, "threads: " + threads.getPeakThreadCount());
   }
@@ -221,12 +215,11 @@ class FencedLockTest extends ClusterTest {
     FencedLock lock = client.reentrantLock(name);
     lock.lock();
     Background<Boolean> waiter =
-        Background.start(
-            () -> {
-              lock.lock();
-              lock.unlock();
-              return Thread.interrupted();
-            });
+        Background.start(() -> {
+          lock.lock();
+          lock.unlock();
+          return Thread.interrupted();
+        });
     awaitState(state -> state.waiters().size() == 1);
     waiter.thread().interrupt();
     lock.unlock();

@@ -39,16 +39,15 @@ class ResponsesTest {
             .timeout(Duration.ofMillis(1))
             .build();
     byte[] more = repeated.repeat(10_000).getBytes(UTF_8);
-    Background.start(
-        () -> {
-          try (Socket socket = server.accept()) {
-            socket.getInputStream().read();
-            socket.getOutputStream().write((HEAD + start).getBytes(UTF_8));
-            while (true) {
-              socket.getOutputStream().write(more);
-            }
-          }
-        });
+    Background.start(() -> {
+      try (Socket socket = server.accept()) {
+        socket.getInputStream().read();
+        socket.getOutputStream().write((HEAD + start).getBytes(UTF_8));
+        while (true) {
+          socket.getOutputStream().write(more);
+        }
+      }
+    });
   }
 
   @ParameterizedTest

@@ -115,13 +115,11 @@ public final class LocksteadLockRegistry implements LockRegistry, DisposableBean
    */
   private static boolean isAskedByInitiator() {
     return StackWalker.getInstance()
-        .walk(
-            frames ->
-                frames
-                    .limit(FRAMES_MAX)
-                    .anyMatch(
-                        frame ->
-                            frame.getClassName().equals(SELECTOR)
-                                && frame.getMethodName().equals("<init>")));
+        .walk(frames ->
+            frames
+                .limit(FRAMES_MAX)
+                .anyMatch(frame ->
+                    frame.getClassName().equals(SELECTOR)
+                        && frame.getMethodName().equals("<init>")));
   }
 }
