@@ -1,3 +1,3 @@
 module lockstead
 
-go 1.24
+go 1.27

@@ -9,7 +9,6 @@ const { asyncHooks, util } = require("./builtins.js");
 
 /** @type {import("node:async_hooks").AsyncLocalStorage<Lease[]>} */
 const storage = new asyncHooks.AsyncLocalStorage();
-let running = 0;
 
 class Context extends asyncHooks.AsyncResource {
   /** Jest would otherwise report it as an open handle. */
@@ -40,13 +39,7 @@ function outsideTask(start) {
  * @param {() => Result} work
  */
 async function runHolding(lease, work) {
-  running += 1;
-  try {
-    return await storage.run([...leasesOfTask(), lease], work);
-  } finally {
-    // Before Node.js 24, an enabled storage slows every promise of the program.
-    if (--running === 0) storage.disable();
-  }
+  return await storage.run([...leasesOfTask(), lease], work);
 }
 
 /**

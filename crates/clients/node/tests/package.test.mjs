@@ -90,19 +90,15 @@ for (const [compiler, module, resolution, ...endings] of [
   });
 }
 
-test(
-  "a bundle that is an ES module takes a lock",
-  { ...limit, skip: !process.getBuiltinModule },
-  async () => {
-    const contents = `import { Client } from "lockstead";
+test("a bundle that is an ES module takes a lock", limit, async () => {
+  const contents = `import { Client } from "lockstead";
       console.log(await new Client().withLock("${newName()}", () => "held"));`;
-    await require("esbuild").build({
-      stdin: { contents, resolveDir: project },
-      outfile: join(project, "bundle.mjs"),
-      bundle: true,
-      format: "esm",
-      platform: "node",
-    });
-    assert.equal(await node("bundle.mjs"), "held\n");
-  },
-);
+  await require("esbuild").build({
+    stdin: { contents, resolveDir: project },
+    outfile: join(project, "bundle.mjs"),
+    bundle: true,
+    format: "esm",
+    platform: "node",
+  });
+  assert.equal(await node("bundle.mjs"), "held\n");
+});
