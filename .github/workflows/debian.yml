@@ -21,9 +21,9 @@ jobs:
       # The image sets no locale, so some tools would take their input for ASCII.
       LANG: C.UTF-8
       # Each new Rust has new lints, which would fail a run that has changed nothing.
-      RUSTUP_TOOLCHAIN: 1.95.0
+      RUSTUP_TOOLCHAIN: 1.100.1
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests mount file systems and loop devices, and leave orphans to be reaped. They also write overlays to /tmp,
       # which therefore can't be on the container's own overlay. Docker's 64 MB of shared memory are too few for Chromium.
       options: --privileged --init --volume /tmp --shm-size 2g
@@ -44,7 +44,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-version: 2.9.0-0
@@ -54,7 +54,9 @@ jobs:
         run: |
           git config --system safe.directory '*'
           apt-get update
-          apt-get install --yes procps python3-venv
+          apt-get install --yes procps
+          micromamba create --yes --prefix /opt/tools --channel conda-forge python=3.15 openjdk=25 maven
+          echo /opt/tools/bin >>"$GITHUB_PATH"
           rustup toolchain install "$RUSTUP_TOOLCHAIN" --no-self-update --profile minimal --component rustfmt,clippy
           # Some checks call cargo with --offline.
           cargo fetch --locked

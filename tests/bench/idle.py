@@ -35,7 +35,7 @@ def scheduled(cluster: Cluster) -> dict[Path, tuple[int, int]]:
                 if (thread / "comm").read_text().strip() != "parent":
                     nanoseconds, _, runs = (thread / "schedstat").read_text().split()
                     found[thread] = int(nanoseconds), int(runs)
-            except (FileNotFoundError, ProcessLookupError):
+            except FileNotFoundError, ProcessLookupError:
                 continue
     return found
 

@@ -4,7 +4,7 @@ Throughput: clusters with and without the option stay up, and take turns under `
 of the rounds' ratios. Scrapes: one Go process keeps many locks alive, and each counts under a prefix. A separate caller
 times its own renewals, in turn with and without a scrape each second. Then many random names are locked once.
 
-The exit code is 1 if a lock is lost, or a name adds a series. It needs Linux and Go 1.26.
+The exit code is 1 if a lock is lost, or a name adds a series. It needs Linux and Go 1.27.
 """
 
 import argparse

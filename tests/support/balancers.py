@@ -69,7 +69,7 @@ class Balancer:
         try:
             connection.request("GET", f"{PREFIX}/readyz")
             return connection.getresponse().status == 200
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         finally:
             connection.close()

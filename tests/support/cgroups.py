@@ -27,7 +27,7 @@ class Cgroup:
     def __init__(self, folders: dict[str, Path]) -> None:
         self.folders = folders
 
-    def child(self, name: str) -> "Cgroup":
+    def child(self, name: str) -> Cgroup:
         """It need not exist yet."""
         return Cgroup({controllers: folder / name for controllers, folder in self.folders.items()})
 

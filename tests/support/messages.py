@@ -52,7 +52,7 @@ class Request:
         """Whether the client closes the connection within so many seconds."""
         try:
             return bool(readable(self.client, within=within))
-        except (OSError, ValueError):  # The link has closed its end already.
+        except OSError, ValueError:  # The link has closed its end already.
             return True
 
     def never_answer(self):

@@ -1,6 +1,5 @@
 """A private network, for tests that need fixed ports or addresses. It needs root."""
 
-import ctypes
 import fcntl
 import os
 import signal
@@ -13,8 +12,7 @@ from pathlib import Path
 from tests.support import ports
 from tests.support.expect import eventually
 
-# From Linux's headers. Python has `os.unshare` and `os.setns` only from 3.12 on.
-CLONE_NEWNET = 0x4000_0000
+# From Linux's headers.
 SIOCSIFFLAGS = 0x8914
 IFF_UP = 1
 THREADS_NAMESPACE = "/proc/thread-self/ns/net"
@@ -28,8 +26,8 @@ def private_network() -> Iterator[None]:
     reached, so fetch and build first. For the same reason, a fixture that uses this should last for one test only.
     """
     with open(THREADS_NAMESPACE, "rb") as outer, ExitStack() as ends:
-        call_libc("unshare", CLONE_NEWNET)
-        ends.callback(call_libc, "setns", outer.fileno(), CLONE_NEWNET)
+        os.unshare(os.CLONE_NEWNET)
+        ends.callback(os.setns, outer, os.CLONE_NEWNET)
         ends.enter_context(ports.separate_ports())
         private = os.readlink(THREADS_NAMESPACE)
         ends.callback(eventually, "the private network's processes end", lambda: not kill_processes_in(private))
@@ -39,12 +37,6 @@ def private_network() -> Iterator[None]:
         with socket.socket() as control:
             fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
         yield
-
-
-def call_libc(function: str, *arguments: int) -> None:
-    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments) != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{function}: {os.strerror(number)}")
 
 
 def kill_processes_in(namespace: str) -> list[int]:

@@ -9,13 +9,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from tests.support.namespaces import call_libc, private_network
+from tests.support.namespaces import private_network
 from tests.support.tools import AS_ROOT, Debian
 
 SANDBOX_TOOLS = AS_ROOT, Debian("ip=iproute2", "mount")
-CLONE_FS = 0x200
-CLONE_NEWNS = 0x20000
-CLONE_NEWPID = 0x20000000
 
 
 class Sandbox:
@@ -23,7 +20,7 @@ class Sandbox:
 
     def __init__(self) -> None:
         with returning_to("pid"):
-            call_libc("unshare", CLONE_NEWPID)
+            os.unshare(os.CLONE_NEWPID)
             self._first = subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True)
         self._started: list[subprocess.Popen] = []
 
@@ -32,7 +29,7 @@ class Sandbox:
         options.setdefault("stdin", subprocess.DEVNULL)
         # A thread can start no other thread while its children go to another PID namespace. So it doesn't stay there.
         with returning_to("pid"), open(f"/proc/{self._first.pid}/ns/pid") as namespace:
-            call_libc("setns", namespace.fileno(), 0)
+            os.setns(namespace)
             process = subprocess.Popen([str(word) for word in command], **options)
         self._started.append(process)
         return process
@@ -58,8 +55,8 @@ def private_mounts() -> Iterator[None]:
         # To enter a mount namespace resets the working directory, so no other thread may share that directory then.
         stack.callback(os.chdir, Path.cwd())
         stack.enter_context(returning_to("mnt"))
-        stack.callback(call_libc, "unshare", CLONE_FS)
-        call_libc("unshare", CLONE_NEWNS)
+        stack.callback(os.unshare, os.CLONE_FS)
+        os.unshare(os.CLONE_NEWNS)
         subprocess.run(["mount", "--make-rprivate", "/"], check=True)
         yield
 
@@ -71,4 +68,4 @@ def returning_to(kind: str) -> Iterator[None]:
         try:
             yield
         finally:
-            call_libc("setns", namespace.fileno(), 0)
+            os.setns(namespace)

@@ -1,7 +1,5 @@
 """Does what each line of the input asks for, with `Client`, or with `AsyncClient` after `--async`."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import inspect
@@ -55,7 +53,7 @@ async def is_lost(lock: Any, within: float) -> bool:
         return lock.wait_until_lost(within)
     try:
         return bool(await asyncio.wait_for(lock.wait_until_lost(), within))
-    except asyncio.TimeoutError:
+    except TimeoutError:
         return False
 
 
@@ -168,7 +166,7 @@ async def perform_on_watch(client: Any, watches: list[Any], op: str, **options: 
 
 async def perform(client: Any, locks: dict[str, Any], /, op: str, name: str = "", **options: Any) -> dict[str, Any]:
     if "at" in options:
-        options["at"] = datetime.fromisoformat(options["at"].replace("Z", "+00:00"))
+        options["at"] = datetime.fromisoformat(options["at"])
     guard = options.pop("guard", name)
     if op == "nest":
         return await nest(client, name, **options)

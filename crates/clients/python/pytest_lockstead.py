@@ -4,8 +4,6 @@ pytest imports this module in every run. So it stands outside the package, and i
 fixture: that loads `ssl` and `asyncio`, which a conftest.py may want to patch for gevent first.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

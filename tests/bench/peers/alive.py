@@ -6,7 +6,7 @@ again. A lock can only be lost a TTL after its last renewal, so a run that prove
 
 The results are Markdown tables on stdout. The exit code is 1 if a lock is lost, or if the run fails.
 
-It needs Linux, Go 1.26 and Python 3.11, and about 5 GiB of memory for a million locks. The data is in $TMPDIR, or else in
+It needs Linux, Go 1.27 and Python 3.15, and about 5 GiB of memory for a million locks. The data is in $TMPDIR, or else in
 /var/tmp: that must be a disk, not memory. The ports 25001 to 25130 must be free.
 """
 

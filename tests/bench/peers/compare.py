@@ -13,7 +13,7 @@ report names a system that was still getting faster. Each system is then measure
 measured with `lockstead bench` (single, combined), whose time includes connecting. There, floor.c shows the limit that
 this machine sets for one caller.
 
-It needs Linux, cc, Go 1.26, Python 3.11, and Debian's packages zookeeper and redis-server. It builds the etcd that
+It needs Linux, cc, Go 1.27, Python 3.15, and Debian's packages zookeeper and redis-server. It builds the etcd that
 go.mod names, which takes some minutes the first time. The data is in $TMPDIR, or else in /var/tmp: that must be a disk,
 not memory. Each cluster needs 30 free ports, from 25000 upwards.
 """

@@ -13,7 +13,7 @@ The clients share the machine with the nodes. So that their CPU time is not the 
 use the cheaper --stand-in. If the machine has no idle time in a phase, a bad result may be the clients' fault. The last
 column says for how long that was so.
 
-The exit code is 1 if a lock is lost, or the cluster stays unhealthy. It needs root, Linux, Go 1.26, and cgroup v1 for
+The exit code is 1 if a lock is lost, or the cluster stays unhealthy. It needs root, Linux, Go 1.27, and cgroup v1 for
 --share.
 """
 

@@ -18,7 +18,7 @@ from tests.support.real_redis import REDIS_TOOLS
 from tests.support.tools import GO, JAVA, NODE, PHP, RUBY, Debian, Pypi, Unpacked
 
 APPS = Path(__file__).parent / "apps"
-PYTHON_SERVERS = Pypi("gunicorn==23.0.0", "gevent==26.9.0", "uvicorn==0.38.0", "uvloop==0.22.1", "celery[redis]==5.5.3")
+PYTHON_SERVERS = Pypi("gunicorn==27.0.1", "gevent==26.9.0", "uvicorn==0.59.1", "uvloop==0.24.0", "celery[redis]==5.7.0")
 TOOLS = (
     *(GO, JAVA, NODE, PHP, RUBY, REDIS_TOOLS, SPRING_BOOT),
     Debian("puma", "cgi-fcgi=libfcgi-bin"),
@@ -109,7 +109,7 @@ def all_servers(folder, celery_front):
 def build_go_server(folder):
     shutil.copy(APPS / "server.go", folder)
     client = under_test().clients / "go"
-    (folder / "go.mod").write_text(f'module app\ngo 1.24\nrequire lockstead v0.0.0\nreplace lockstead => "{client}"\n')
+    (folder / "go.mod").write_text(f'module app\ngo 1.27\nrequire lockstead v0.0.0\nreplace lockstead => "{client}"\n')
     run("go", "build", "-o", "go-server", cwd=folder)
     return folder / "go-server"
 

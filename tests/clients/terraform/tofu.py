@@ -25,7 +25,7 @@ class StateServer(ThreadingHTTPServer):
     """Keeps one state, and knows nothing of locks."""
 
     class Handler(BaseHTTPRequestHandler):
-        server: "StateServer"
+        server: StateServer
 
         def do_GET(self) -> None:
             self.answer(self.server.state)

@@ -27,7 +27,7 @@ def command_of(language: str, folder: Path) -> Command:
     python: Command = ["env", f"PYTHONPATH={clients / 'python'}", sys.executable, "-B", HERE / "service.py"]
     match language:
         case "go":
-            module = f'module app\ngo 1.24\nrequire lockstead v0.0.0\nreplace lockstead => "{clients / "go"}"\n'
+            module = f'module app\ngo 1.27\nrequire lockstead v0.0.0\nreplace lockstead => "{clients / "go"}"\n'
             (folder / "go.mod").write_text(module)
             build: Command = ["go", "build", "-o", folder / "service", HERE / "service.go"]
             subprocess.run(build, cwd=folder, env=variables, check=True)

@@ -87,7 +87,7 @@ class Api:
 
         try:
             return send()
-        except (ConnectionError, ssl.SSLEOFError):
+        except ConnectionError, ssl.SSLEOFError:
             # The server closes idle connections.
             self._local.connection.close()
             return send()

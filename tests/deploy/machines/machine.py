@@ -128,7 +128,7 @@ class Api:
         try:
             self.send(path, **body)
             status, answer = self.receive()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             self.connection.close()
             return None
         return answer if status == 200 else None

@@ -62,7 +62,7 @@ def prepare(parent: Path, example: Example) -> sources.Program:
     match example.language:
         case "go":
             name = under_test().go_module
-            module = f"module app\ngo 1.24\nrequire {name} v0.0.0\nreplace {name} => {clients / 'go'}\n"
+            module = f"module app\ngo 1.27\nrequire {name} v0.0.0\nreplace {name} => {clients / 'go'}\n"
             (app / "go.mod").write_text(module)
         case "js":
             (app / "node_modules").mkdir()

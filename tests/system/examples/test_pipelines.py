@@ -20,7 +20,7 @@ from tests.support.product import under_test
 from tests.support.tools import Conda, Debian, Pypi
 from tests.system.examples.runners import GitHub, GitLabDocker, GitLabShell, Run, printed
 
-YAML = Pypi("pyyaml==6.0.3")
+YAML = Pypi("pyyaml==6.0.5")
 LOCK = "deploy/shop"
 ALL_PASS = {"lock": 0, "migrate": 0, "deploy": 0, "unlock": 0}
 # The stand-in for both scripts. It only notes signals, so the test decides how long its clean-up takes.

@@ -9,7 +9,7 @@ from tests.support.product import ROOT
 from tests.support.tools import NODE, Debian, Npm, variables_for
 
 HERE = Path(__file__).resolve().parent
-BROWSER = NODE, Debian("chromium", "npm"), Npm("playwright-core@1.64.1", "axe-core@4.14.1")
+BROWSER = NODE, Debian("chromium", "npm"), Npm("playwright-core@1.66.1", "axe-core@4.14.2")
 
 
 def run_node(*words: object, program: Path, folder: Path) -> None:

@@ -14,7 +14,7 @@ from tests.support.tools import Debian, Pypi, Tool
 from tests.system.real_tools.host import Locker
 
 TOOLS = Debian("git", "gpg", "gpg-agent", "make", "rsync", "/usr/bin/python3=python3")
-ANSIBLE = Pypi("ansible-core==2.19.3")
+ANSIBLE = Pypi("ansible-core==2.22.1")
 
 
 @dataclass(frozen=True)

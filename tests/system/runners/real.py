@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.support.commands import run
 from tests.support.expect import PATIENCE
-from tests.support.tools import Conda, Debian, Npm
+from tests.support.tools import NODE, Conda, Debian, Npm
 from tests.system.examples.runners import printed
 
 # The stand-in for both scripts. A runner may copy the repository, so the test's files are named by variables.
@@ -137,7 +137,7 @@ class GitLabCiLocal(Run):
     HEADING = "GitLab"
     FILE = ".gitlab-ci.yml"
     # It needs a newer Node.js than the other suites.
-    TOOLS = Conda("nodejs=24.16.0"), Npm("gitlab-ci-local@4.75.1"), Debian("git", "rsync")
+    TOOLS = NODE, Npm("gitlab-ci-local@4.75.1"), Debian("git", "rsync")
 
     def command(self) -> list[str]:
         predefined = {"CI_PROJECT_PATH": "acme/shop", "CI_PIPELINE_ID": self.number}

@@ -103,7 +103,7 @@ class Workload:
             sent_us = history.now_us()
             try:
                 lock = self.client.lock(any_of=POOL, ttl=POOL_TTL_MS / 1_000, wait=1)
-            except (lockstead.Held, lockstead.Unavailable):
+            except lockstead.Held, lockstead.Unavailable:
                 continue
             taken += 1
             hold = {"fence": lock.fence, "ttl_ms": POOL_TTL_MS, "expires_in_ms": POOL_TTL_MS, "waited_ms": 0}
@@ -113,7 +113,7 @@ class Workload:
             sent_us, answer = history.now_us(), {"kind": "released"}
             try:
                 lock.release()
-            except (lockstead.NotHolder, lockstead.Unavailable):
+            except lockstead.NotHolder, lockstead.Unavailable:
                 answer = {"kind": "unknown", "why": "outcome_unknown"}
             history.note(number, lock.name, sent_us, {"kind": "release", "token": lock.token}, answer)
         return Counter({"pools": taken})

@@ -1,16 +1,13 @@
 """The API key and the trusted certificates, for nodes at https addresses."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Container
-from typing import Union
 
 from . import _log
 from ._inputs import path, string
 
-Path = Union[str, "os.PathLike[str]"]
+Path = str | os.PathLike[str]
 
 KEY_FILE_BYTES_MAX = 4096
 
@@ -54,7 +51,7 @@ class Access:
         try:
             # A pipe can be read only once.
             from_file = _read(self._file) if os.path.isfile(self._file) else ""
-        except (OSError, ValueError):
+        except OSError, ValueError:
             from_file = ""
         for key in self.key, from_file:
             if key and key not in refused:

@@ -6,8 +6,6 @@ Invariants:
 3. The leader's hint gets nothing but a bare /livez before it has shown our cluster id. Nothing waits for that.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import random

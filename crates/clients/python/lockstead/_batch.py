@@ -1,7 +1,5 @@
 """Renewals of several locks in one request. A batch is one try at one node."""
 
-from __future__ import annotations
-
 import json
 import math
 
@@ -112,7 +110,7 @@ class Batch:
             cluster.batches_fail_since.pop(address, None)
         else:
             self._node_failed()
-        for hold, answer in zip(self._holds, answers):
+        for hold, answer in zip(self._holds, answers, strict=True):
             if isinstance(answer, Answer) and answer.status == 200:
                 hold.extend(Reply(self._exchange.started, answer))
             elif isinstance(answer, Answer) and answer.code == "not_holder":

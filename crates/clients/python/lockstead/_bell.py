@@ -1,7 +1,5 @@
 """A wake-up call that any thread or signal handler may make, to a thread or greenlet that waits for sockets."""
 
-from __future__ import annotations
-
 import _socket
 import os
 import socket

@@ -7,8 +7,6 @@ A signal handler may raise between any two instructions. These cover the life of
 4. After that, `_finish` hands its work to the background.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 import sys

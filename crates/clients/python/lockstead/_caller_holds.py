@@ -6,8 +6,6 @@ Invariants:
 3. A number means nothing once its hold has ended, or in a forked child.
 """
 
-from __future__ import annotations
-
 import functools
 import inspect
 import itertools

@@ -3,8 +3,6 @@
 That thread is a daemon. So a chore outlives an event loop, and doesn't delay the program's exit.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from collections.abc import Callable

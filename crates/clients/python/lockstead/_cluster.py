@@ -1,7 +1,5 @@
 """A client's knowledge of its cluster: which one it is, who leads, and which addresses work."""
 
-from __future__ import annotations
-
 import math
 import os
 from typing import Any

@@ -1,26 +1,22 @@
 """The decorator that runs each call of a function under a lock."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Awaitable, Callable
-from typing import Any, NoReturn, TypeVar, cast
+from typing import Any, NoReturn, cast
 
 from . import _awaiting, _blocking, _work
 from ._inputs import Terms, wrong_type
 from ._route import Route
 
-F = TypeVar("F", bound=Callable[..., Any])
-
 _NO_GENERATOR = "`locked` can't decorate a generator: take the lock inside it"
 
 
-def decorator(route: Route, terms: Terms) -> Callable[[F], F]:
+def decorator[F: Callable[..., Any]](route: Route, terms: Terms) -> Callable[[F], F]:
     return lambda function: _decorate(function, route, terms)
 
 
-def _decorate(function: F, route: Route, terms: Terms) -> F:
+def _decorate[F: Callable[..., Any]](function: F, route: Route, terms: Terms) -> F:
     """Wraps a function or a coroutine function. Any other kind would do its work after the release."""
     if not callable(function):
         raise wrong_type("what `locked` decorates", "a function", function)

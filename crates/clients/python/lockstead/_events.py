@@ -1,7 +1,5 @@
 """The events of a watch, and the parser of their stream of server-sent events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

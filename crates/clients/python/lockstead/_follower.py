@@ -6,15 +6,12 @@ Invariants:
 3. Only the endpoints are asked, in turn. The leader's hint and the cluster id play no part.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import random
 from collections import Counter
 from collections.abc import Generator
 from http.client import HTTPException
-from typing import Union
 from urllib.parse import quote
 
 from . import _answers, _log
@@ -26,12 +23,12 @@ from ._events import BlockReader, Disconnected, WatchEvent
 from ._exchange import Fault, Trouble
 from ._http import Response, encode
 from ._interrupts import is_from_handler
-from ._steps import T, Wait, now
+from ._steps import Wait, now
 from ._stream import SILENCE_MAX, Stream
 from .errors import Refused, Unavailable
 
 # Steps that also yield events.
-Following = Generator[Union[Wait, WatchEvent], None, T]
+type Following[T] = Generator[Wait | WatchEvent, None, T]
 
 # A stream that lasts this long ends an outage.
 STEADY = 1.0

@@ -6,8 +6,6 @@ child. If their calls went on, they would repeat the parent's requests, and get 
 No call may import a module. If another thread forked meanwhile, the child would wait for that module's lock for ever.
 """
 
-from __future__ import annotations
-
 # Python would import these codecs at their first use: for any address, and for a key file.
 import encodings.idna
 import encodings.utf_8_sig  # noqa: F401

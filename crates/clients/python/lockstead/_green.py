@@ -5,8 +5,6 @@ waits through its library, and a background thread is a real one that stays out 
 after it has imported this package, so each function looks anew.
 """
 
-from __future__ import annotations
-
 import _thread
 import importlib
 import sys

@@ -1,7 +1,5 @@
 """Requests and responses as bytes. `http.client` writes and parses them, but never waits for a socket."""
 
-from __future__ import annotations
-
 import functools
 import json
 import socket

@@ -3,8 +3,6 @@
 Python runs a handler between any two instructions of the main thread, and tells nobody. Only the traceback shows it.
 """
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import dis
@@ -88,7 +86,7 @@ def start_thread(name: str, work: Callable[[], None]) -> None:
     def start() -> None:
         try:
             threading.Thread(target=run, name=name, daemon=True).start()
-        except (RuntimeError, MemoryError):
+        except RuntimeError, MemoryError:
             started.release()
             run()
         else:

@@ -3,8 +3,6 @@
 That time shows as a timer that is late. The timer has to run where the callers do, so each kind of caller has its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

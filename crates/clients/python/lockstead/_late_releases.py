@@ -9,8 +9,6 @@ Invariants:
    have been granted the token before that.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable
 

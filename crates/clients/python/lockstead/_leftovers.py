@@ -1,7 +1,5 @@
 """The copies of an acquire that may still get a lock which no caller knows of, and the cancel that ends them."""
 
-from __future__ import annotations
-
 import os
 
 from ._answers import ACQUIRE, CANCEL, RELEASE, Answer

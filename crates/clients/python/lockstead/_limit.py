@@ -3,8 +3,6 @@
 Like TCP's congestion window, it grows while answers are quick, and is halved when they are slow.
 """
 
-from __future__ import annotations
-
 import math
 
 LIMIT_MIN = 16

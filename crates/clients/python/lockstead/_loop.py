@@ -4,8 +4,6 @@ The loop only says when to go on. The sockets belong to the client, so they can 
 whatever has arrived is read in the same turn in which a timer is noticed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import os
@@ -18,13 +16,13 @@ from ._cluster import Cluster
 from ._forks import stop_in_child
 from ._hold import Hold
 from ._renewer import Renewer
-from ._steps import NAP_MAX, Interest, Steps, T, Wait, now, ready
+from ._steps import NAP_MAX, Interest, Steps, Wait, now, ready
 
 # The default loop of Windows can't watch sockets. There they are looked at this often.
 POLL = 0.01
 
 
-async def run(call: Steps[T]) -> T:
+async def run[T](call: Steps[T]) -> T:
     """Runs a call to its end in this task. In a forked child it raises `Unavailable`."""
     loop = asyncio.get_running_loop()
     pid = os.getpid()

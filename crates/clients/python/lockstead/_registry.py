@@ -7,12 +7,10 @@ Invariants:
 4. Any function may be interrupted, and called again.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from collections.abc import Callable, Iterable
-from typing import NamedTuple, Union
+from typing import NamedTuple
 
 from ._cluster import Cluster
 from ._hold import KEPT_MIN, Hold
@@ -59,7 +57,7 @@ class Debt(NamedTuple):
     is_owed: bool = True
 
 
-Entry = Union[Hold, Claim, Release, Debt]
+Entry = Hold | Claim | Release | Debt
 Entries = frozenset[Entry]
 
 _table: Table[Entry] = Table()

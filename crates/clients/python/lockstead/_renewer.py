@@ -4,8 +4,6 @@ Renewals that are due together go in a batch. A lock that it leaves undecided go
 and into a batch for the next node.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import math

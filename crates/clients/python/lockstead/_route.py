@@ -4,8 +4,6 @@ A program often makes its client at import, before any fixture has run. So the c
 watch stays with the cluster where it began.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re

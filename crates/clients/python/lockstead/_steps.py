@@ -7,8 +7,6 @@ A signal handler may call the client while the code that it interrupted is in th
 mutex to wait for: threads share only what one operation on a dict, a set, a list or a deque can change.
 """
 
-from __future__ import annotations
-
 import _thread
 import math
 import os
@@ -17,7 +15,7 @@ import sys
 import time
 from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
-from typing import NamedTuple, TypeVar, cast
+from typing import NamedTuple, cast
 
 from . import _green
 from ._forks import stop_in_child
@@ -66,8 +64,7 @@ class Wait(NamedTuple):
         return min(max(0.0, self.end - now()), WAKEUP_NAP_MAX if self.wakeup else NAP_MAX)
 
 
-T = TypeVar("T")
-Steps = Generator[Wait, None, T]
+type Steps[T] = Generator[Wait, None, T]
 
 
 def now() -> float:
@@ -79,7 +76,7 @@ def now() -> float:
     return time.monotonic()
 
 
-def run(call: Steps[T]) -> T:
+def run[T](call: Steps[T]) -> T:
     """Runs a call to its end in this thread or greenlet. In a forked child it raises `Unavailable`."""
     pid = os.getpid()
     try:
@@ -95,7 +92,7 @@ def run(call: Steps[T]) -> T:
         call.close()
 
 
-def checked(call: Steps[T], check: Callable[[], None]) -> Steps[T]:
+def checked[T](call: Steps[T], check: Callable[[], None]) -> Steps[T]:
     """The call, with `check` before each nap. It interrupts the call by raising."""
     try:
         while True:

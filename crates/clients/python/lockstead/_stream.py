@@ -1,7 +1,5 @@
 """One request for an event stream, on a connection of its own."""
 
-from __future__ import annotations
-
 import math
 import re
 from contextlib import closing
@@ -12,7 +10,7 @@ from ._ask import LOOKUP_POLL
 from ._connections import Connection, Pool, Progress
 from ._exchange import Fault, Trouble, trouble_of
 from ._http import Reader, Response
-from ._steps import Interest, Steps, T, Wait, now
+from ._steps import Interest, Steps, Wait, now
 
 # A node shows life every 5 s.
 SILENCE_MAX = 15.0
@@ -112,7 +110,7 @@ class _Chunks:
         return bytes(body)
 
 
-def _within(seconds: float, progress: Progress[T]) -> Steps[T]:
+def _within[T](seconds: float, progress: Progress[T]) -> Steps[T]:
     """Raises `TimeoutError` if the work takes longer. What has arrived is read before the time is looked at."""
     end = now() + seconds
     with closing(progress):

@@ -4,25 +4,20 @@ A version of the table is never changed. A change builds the next one, and links
 another change was faster, it starts again. So an interruption leaves a change either whole or undone.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 # A change copies only one part of the table.
 PARTS = 256
 
-T = TypeVar("T")
 
-
-class _Version(Generic[T]):
+class _Version[T]:
     def __init__(self, sets: dict[str, frozenset[T]]) -> None:
         self.sets = sets
         self.link: dict[None, _Version[T]] = {}
 
 
-class Table(Generic[T]):
+class Table[T]:
     """A set for each name. Empty sets take no room, and in a forked child all are empty."""
 
     def __init__(self) -> None:

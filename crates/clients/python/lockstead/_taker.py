@@ -1,7 +1,5 @@
 """The thread, greenlet or task that takes a lock, so that its own holds can be told from the others."""
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The iterators that `watch` returns, for threads and for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import suppress

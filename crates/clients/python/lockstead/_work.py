@@ -1,7 +1,5 @@
 """Work that a function returns instead of doing it. No success may be recorded before that work is over."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import inspect

@@ -1,7 +1,5 @@
 """This host's time zone, in which its cron starts jobs."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,14 +1,13 @@
 """The client for asyncio."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterable
 from datetime import datetime
+from typing import Any
 
 from ._access import Path
 from ._awaiting import AsyncLock, Taking, take, take_token
 from ._calls import TIMEOUT, Calls
-from ._decorator import F, decorator
+from ._decorator import decorator
 from ._inputs import Duration, Json, Labels, Names, declaration, terms
 from ._interrupts import is_called_by_with
 from ._loop import run
@@ -79,7 +78,7 @@ class AsyncClient:
         )
         return Taking(take(self._calls, wanted, is_for_block=is_called_by_with()))
 
-    def locked(
+    def locked[F: Callable[..., Any]](
         self,
         name: str,
         *,

@@ -1,14 +1,13 @@
 """The client for programs without asyncio."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
+from typing import Any
 
 from ._access import Path
 from ._blocking import Lock, take, take_token
 from ._calls import TIMEOUT, Calls
-from ._decorator import F, decorator
+from ._decorator import decorator
 from ._inputs import Duration, Json, Labels, Names, declaration, terms
 from ._interrupts import is_called_by_with
 from ._route import Route
@@ -132,7 +131,7 @@ class Client:
             run(calls.undo(claim))
             raise
 
-    def locked(
+    def locked[F: Callable[..., Any]](
         self,
         name: str,
         *,

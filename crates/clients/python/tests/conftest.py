@@ -1,7 +1,5 @@
 """What the tests share. They need a cluster at LOCKSTEAD_ENDPOINTS, without TLS."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import secrets

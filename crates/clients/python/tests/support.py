@@ -1,7 +1,5 @@
 """A proxy that can spoil answers, programs that use the client, and waiting for a condition."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

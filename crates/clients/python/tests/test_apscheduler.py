@@ -1,7 +1,5 @@
 """The adapter for APScheduler, with the real library and the cluster at LOCKSTEAD_ENDPOINTS."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import logging
@@ -12,7 +10,7 @@ import sys
 import threading
 import zoneinfo
 from contextlib import suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
 import apscheduler_job
@@ -29,7 +27,7 @@ import lockstead
 from lockstead.apscheduler import add_job_on_one_host, run_on_one_host
 from lockstead.apscheduler._triggers import schedule_of, zone_of
 
-FIRST, SECOND, THIRD = (datetime(2024, 7, day, 3, tzinfo=timezone.utc) for day in (1, 2, 3))
+FIRST, SECOND, THIRD = (datetime(2024, 7, day, 3, tzinfo=UTC) for day in (1, 2, 3))
 YEARLY = CronTrigger(month=1, timezone="UTC")
 
 
@@ -108,7 +106,7 @@ def test_a_late_run_counts_for_its_scheduled_time_in_the_trigger_s_zone(client) 
     job.__name__ = secrets.token_hex(8)
     # It ends after one time, so that the scheduler doesn't skip to today.
     trigger = CronTrigger(hour=3, timezone="Asia/Tokyo", end_date="2024-07-01 12:00:00")
-    scheduled = datetime(2024, 6, 30, 18, tzinfo=timezone.utc)
+    scheduled = datetime(2024, 6, 30, 18, tzinfo=UTC)
     for _ in range(2):
         scheduler = BackgroundScheduler()
         scheduler.add_listener(ended.put, EVENT_JOB_EXECUTED | EVENT_JOB_ERROR)
@@ -139,7 +137,7 @@ def test_a_late_run_counts_for_its_scheduled_time_in_the_trigger_s_zone(client) 
 )
 def test_the_periods_of_a_translated_trigger_are_its_times(client, name, fields) -> None:
     trigger = CronTrigger(**fields, timezone="America/New_York")
-    at = trigger.get_next_fire_time(None, datetime(2020, 1, 1, tzinfo=timezone.utc))
+    at = trigger.get_next_fire_time(None, datetime(2020, 1, 1, tzinfo=UTC))
     for _ in range(8):
         following = trigger.get_next_fire_time(None, at + timedelta(seconds=1))
         for time in at, following - timedelta(seconds=1):
@@ -413,7 +411,7 @@ def test_a_job_that_is_not_meant_to_run_yet_is_not_declared(host, client, name) 
 
 
 def test_a_job_with_a_start_date_is_declared_at_its_first_run(host, client, name) -> None:
-    start = datetime.now(timezone.utc) + timedelta(seconds=0.5)
+    start = datetime.now(UTC) + timedelta(seconds=0.5)
     host.add(lambda: None, CronTrigger(second="*", timezone="UTC", start_date=start), lock_name=name, overdue_after=90)
     eventually(lambda: (client.job(name) or {}).get("overdue_after_ms") == 90_000)
 
@@ -451,7 +449,7 @@ def test_a_refused_declaration_stops_no_job(host, client, proxy, name, caplog, s
     host.add(print, YEARLY, lock_name=f"{name}/next")
     eventually(lambda: client.job(f"{name}/next"))
     assert [words in message for message in caplog.messages if name in message] == ([True] if words else [])
-    job.modify(next_run_time=datetime.now(timezone.utc))
+    job.modify(next_run_time=datetime.now(UTC))
     assert host.outcome() == "ran"
 
 
@@ -472,7 +470,7 @@ def test_a_job_from_a_job_store_runs_under_its_lock_and_has_no_client(new_host, 
     with pytest.raises(ValueError, match="another lock_name"):
         host.add(print, YEARLY, lock_name=name)
     host.add(print, YEARLY, lock_name=f"{name}/other")
-    host.scheduler.modify_job(job.id, next_run_time=datetime.now(timezone.utc))
+    host.scheduler.modify_job(job.id, next_run_time=datetime.now(UTC))
     assert host.outcome()[0] == 1
     assert client.job(name)["last_success"]
 

@@ -1,7 +1,5 @@
 """Heads are cached. That must never mix up two requests or two responses."""
 
-from __future__ import annotations
-
 import pytest
 
 from lockstead._address import Address

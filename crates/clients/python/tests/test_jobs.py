@@ -6,7 +6,7 @@ import json
 import pickle
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from support import NODE, Asked, forward, output, refusal, response
@@ -15,14 +15,14 @@ import lockstead
 from lockstead import _log
 
 NIGHTLY = {"schedule": "0 3 * * *", "zone": "UTC"}
-FIRST, SECOND = (datetime(2024, 7, day, 3, tzinfo=timezone.utc) for day in (1, 2))
+FIRST, SECOND = (datetime(2024, 7, day, 3, tzinfo=UTC) for day in (1, 2))
 
 
 @pytest.mark.parametrize(
     ("options", "error", "words"),
     [
         ({"schedule": 3}, TypeError, "schedule must be a string"),
-        ({**NIGHTLY, "zone": timezone.utc}, TypeError, "zone must be a string"),
+        ({**NIGHTLY, "zone": UTC}, TypeError, "zone must be a string"),
         ({**NIGHTLY, "at": "today"}, TypeError, "at must be a datetime"),
         ({**NIGHTLY, "at": FIRST.replace(tzinfo=None)}, ValueError, "with a time zone"),
         ({**NIGHTLY, "owner": "me", "limit": 2}, ValueError, "with owner or limit"),
@@ -81,7 +81,7 @@ def test_a_skipped_run_warns_if_the_schedules_seem_to_disagree(client, name, cap
             client.lock(name, zone="UTC", **options)
         return " ".join(caplog.messages)
 
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     twelve_hours_ago = f"0 {(now.hour + 12) % 24} * * *"
     client.lock(name, schedule=twelve_hours_ago, zone="UTC").done()
     assert warnings(schedule=twelve_hours_ago, at=now) == ""
@@ -104,7 +104,7 @@ def test_a_success_that_stays_unconfirmed_is_a_lost_lock(proxy, name):
 
 def test_a_node_that_is_down_does_not_hide_a_wrong_clock_for_the_whole_wait(proxy, name):
     proxy.answer = lambda _: response(502, b"")
-    future = datetime.fromtimestamp(time.time() + 3600, timezone.utc)
+    future = datetime.fromtimestamp(time.time() + 3600, UTC)
     with pytest.raises(lockstead.Refused) as refused:
         lockstead.Client([NODE, proxy.url], timeout=0.5).lock(name, wait=600, at=future, **NIGHTLY)
     assert refused.value.code == "clock_ahead"
@@ -160,9 +160,9 @@ def test_a_paused_job_says_so(kind, result, client, name):
 
 
 def test_a_declared_job_has_a_record_before_its_first_run(kind, result, client, name):
-    before = datetime.now(timezone.utc)
+    before = datetime.now(UTC)
     first = result(kind().declare_job(name, "@yearly", zone="UTC", overdue_after=timedelta(minutes=5)))
-    assert first == datetime(before.year + 1, 1, 1, tzinfo=timezone.utc)
+    assert first == datetime(before.year + 1, 1, 1, tzinfo=UTC)
     record = client.job(name)
     assert (record["schedule"], record["overdue_after_ms"], record["last_success"]) == ("@yearly", 300_000, None)
 

@@ -1,7 +1,5 @@
 """The fixture, in runs of pytest that find it in the installed wheel. `lockstead` must be on the PATH."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

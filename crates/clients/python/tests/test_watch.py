@@ -1,7 +1,5 @@
 """Streams that a node doesn't send on demand, and the ways to stop a watch."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

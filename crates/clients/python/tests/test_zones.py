@@ -1,7 +1,7 @@
 """The zone of a host whose name for it may be wrong."""
 
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 from support import forward, refusal, response
@@ -9,14 +9,14 @@ from support import forward, refusal, response
 import lockstead
 from lockstead import _zone
 
-NOON = datetime(2024, 7, 1, 12, tzinfo=timezone.utc)
+NOON = datetime(2024, 7, 1, 12, tzinfo=UTC)
 
 
 def test_a_job_follows_the_clock_of_a_container_whose_utc_file_is_tokyo_s(kind, result, localtime, name, caplog):
     assert result(kind().declare_job(f"{name}/declared", "0 3 * * *")).hour == 18
     lock = result(kind().lock(name, schedule="0 3 * * *", at=NOON))
     result(lock.done())
-    assert lock.period == datetime(2024, 6, 30, 18, tzinfo=timezone.utc)
+    assert lock.period == datetime(2024, 6, 30, 18, tzinfo=UTC)
     assert f"the job '{name}': " in caplog.text
 
 

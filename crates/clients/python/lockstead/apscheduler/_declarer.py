@@ -1,7 +1,5 @@
 """The thread that declares a scheduler's jobs, so that the scheduler never waits for a node."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Hashable
 from dataclasses import dataclass

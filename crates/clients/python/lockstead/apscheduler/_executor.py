@@ -9,8 +9,6 @@ Invariants:
 4. A job store never gets a client, which may hold an API key.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import threading
@@ -18,7 +16,7 @@ import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any, NamedTuple, NoReturn
 
 from apscheduler import events
@@ -235,7 +233,7 @@ class Executor(BaseExecutor):  # type: ignore[misc]
             self._declarer.forget(key)
             _log.warn_aloud(f"the job {work.lock_name!r} will fail at each run: {error}")
             return
-        if job.trigger.start_date and job.trigger.start_date > datetime.now(timezone.utc):
+        if job.trigger.start_date and job.trigger.start_date > datetime.now(UTC):
             self._declarer.forget(key)
             self._not_begun.add(key)
         else:

@@ -1,7 +1,5 @@
 """One run of a job in its thread: the wait for the lock, and the wait for a coroutine."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable

@@ -1,12 +1,10 @@
 """The translation of APScheduler's triggers to schedules and zones."""
 
-from __future__ import annotations
-
 import os
 import weakref
 import zoneinfo
 from contextlib import suppress
-from datetime import date, timezone
+from datetime import UTC, date
 
 from apscheduler.triggers.cron import CronTrigger
 
@@ -47,7 +45,7 @@ def schedule_of(trigger: CronTrigger) -> str:
 def zone_of(trigger: CronTrigger) -> Zone:
     """The zone in which the trigger fires, which is from `zoneinfo` or from `pytz`."""
     zone = trigger.timezone
-    name = "UTC" if zone == timezone.utc else getattr(zone, "key", None) or getattr(zone, "zone", None)
+    name = "UTC" if zone == UTC else getattr(zone, "key", None) or getattr(zone, "zone", None)
     if name is None or name == "local":
         raise ValueError(f"the trigger's time zone {zone} has no IANA name: pass one, as in timezone='Europe/Berlin'")
     if not isinstance(zone, zoneinfo.ZoneInfo):
