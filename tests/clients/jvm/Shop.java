@@ -18,6 +18,12 @@ public class Shop {
         event = watch.next();
       } while (event.type() != Event.Type.RENEWED && lock.isHeldByCurrentThread());
       lock.unlock();
+
+      // The client compares the terms of two guards with one owner.
+      var owned = LockOptions.defaults().owner("shop");
+      try (var _ = client.lock("shop/owned", owned)) {
+        client.lock("shop/owned", owned).close();
+      }
     }
   }
 }

@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The locks and the terms that an acquire asks for, checked.
@@ -20,7 +21,23 @@ record Claim(List<String> names, boolean isPool, LockOptions options) {
   /**
    * Acquires with an owner get the same token if this is equal. An exclusive lock is 1 permit of 1.
    */
-  record Terms(String owner, Set<String> names, long permits, long limit) {}
+  record Terms(String owner, Set<String> names, long permits, long limit) {
+    // Once a record's generated equals has run, the JDK keeps its class loader through a soft
+    // reference, and a redeployed application stays in memory. So the client never calls one.
+    @Override
+    public boolean equals(@Nullable Object other) {
+      return other instanceof Terms terms && terms.parts().equals(parts());
+    }
+
+    @Override
+    public int hashCode() {
+      return parts().hashCode();
+    }
+
+    private List<?> parts() {
+      return List.of(owner, names, permits, limit);
+    }
+  }
 
   /**
    * The cluster checks all that it can see. These are the rules that it can't, or can't name by our
