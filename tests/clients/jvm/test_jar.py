@@ -85,8 +85,7 @@ def test_it_works_on_the_module_path_with_the_smallest_runtime(jar, env, tmp_pat
     module = tmp_path / "module-info.java"
     module.write_text("module shop { requires lockstead; }")
     compile_into(tmp_path / "shop", "--module-path", jar, module, HERE / "Shop.java")
-    # Before Java 22, the elliptic curves of TLS are in a module of their own.
-    modules = "--limit-modules=shop,jdk.crypto.ec", f"--module-path={jar}:{tmp_path / 'shop'}"
+    modules = "--limit-modules=shop", f"--module-path={jar}:{tmp_path / 'shop'}"
     run(*JVM, *modules, "--module", "shop/shop.Shop", env=env)
 
 

@@ -102,8 +102,8 @@ final class Log {
   private static void changeHooks(Runnable change) {
     try {
       change.run();
-    } catch (IllegalStateException | SecurityException e) {
-      // The JVM is shutting down already, or allows no hooks.
+    } catch (IllegalStateException e) {
+      // The JVM is shutting down already.
     }
   }
 

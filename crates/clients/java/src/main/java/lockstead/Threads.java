@@ -77,8 +77,6 @@ final class Threads {
       return false;
     } catch (IllegalStateException e) {
       return true;
-    } catch (SecurityException e) {
-      return false;
     }
   }
 
