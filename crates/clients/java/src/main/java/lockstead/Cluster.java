@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
@@ -33,6 +34,7 @@ final class Cluster {
   private final AtomicReference<@Nullable String> id = new AtomicReference<>();
   private final AtomicLong nextProbeAtMs = new AtomicLong();
   private final AtomicLong nextResolveAtMs = new AtomicLong();
+  private final AtomicBoolean isShutDown = new AtomicBoolean();
   private volatile String leaderUrl = "";
   private volatile @Nullable Node namedLeader;
   private volatile @Nullable Node lastAnswered;
@@ -206,6 +208,10 @@ final class Cluster {
     return isClosedInShutdown;
   }
 
+  boolean isShutDown() {
+    return isShutDown.get();
+  }
+
   void checkOpen() {
     if (isClosed()) {
       throw new IllegalStateException("the client is closed");
@@ -221,7 +227,10 @@ final class Cluster {
 
   /** Ends the connections, and waits for the threads. */
   void shutDown() {
-    transport.close();
-    threads.close();
+    // Two callbacks that both close the client must not wait for each other's threads.
+    if (isShutDown.compareAndSet(false, true)) {
+      transport.close();
+      threads.close();
+    }
   }
 }

@@ -83,7 +83,7 @@ class LockProviderTest extends AdapterTest {
   }
 
   @Test
-  void aRunningTaskOutlastsItsProviderAndClientButAPlainGuardDoesNot() throws Exception {
+  void aRunningTaskOutlastsItsProviderAndClientButAGuardThatListensDoesNot() throws Exception {
     Set<Thread> before = Thread.getAllStackTraces().keySet();
     LocksteadClient closing = LocksteadClient.create();
     var locks = new LocksteadLockProvider(closing, PREFIX, Duration.ofSeconds(4));
