@@ -134,19 +134,17 @@ impl Collector for PrefixMetrics {
     }
 }
 
-/// Escapes the value of a label for the text format, which the encoder doesn't do. That format has no escape for most control
-/// characters, so they are spelt out.
+/// The value of a label. The text format can escape a newline but no other control character, so those are spelt out.
 #[doc(hidden)]
 #[must_use]
 pub fn label_value(text: &str) -> String {
     let mut value = String::new();
     for letter in text.chars() {
-        let _infallible = match letter {
-            '"' | '\\' => write!(value, "\\{letter}"),
-            '\n' => write!(value, "\\n"),
-            _ if letter.is_control() => write!(value, "\u{fffd}{:02x}", u32::from(letter)),
-            _ => write!(value, "{letter}"),
-        };
+        if letter.is_control() && letter != '\n' {
+            let _infallible = write!(value, "\u{fffd}{:02x}", u32::from(letter));
+        } else {
+            value.push(letter);
+        }
     }
     value
 }

@@ -119,9 +119,9 @@ impl Gauges<'_> {
         let text = "1, with the address at which clients reach the member.";
         let mut family = self.0.encode_descriptor("peer_info", text, None, MetricType::Gauge)?;
         members.iter().try_for_each(|member| {
-            // The encoder escapes nothing.
-            let address = member.api.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
-            family.encode_family(&[("peer", member.id.to_string()), ("address", address)])?.encode_gauge(&1_u64)
+            family
+                .encode_family(&[("peer", member.id.to_string()), ("address", member.api.clone())])?
+                .encode_gauge(&1_u64)
         })
     }
 
