@@ -251,7 +251,10 @@ impl Run {
                 ttl_ms,
                 wait_ms: if self.dice.chance(50) { self.dice.below(self.plan.wait_max_ms) } else { 0 },
                 owner: owner.filter(|_| self.dice.chance(50)),
-                request_id: self.dice.chance(70).then(|| format!("{:032x}", self.dice.next())),
+                request_id: {
+                    let id = format!("{:032x}", self.dice.next());
+                    self.dice.chance(70).then_some(id)
+                },
                 queued_ms: 0,
                 delay_ms: if delays && self.dice.chance(30) { self.dice.below(self.plan.delay_max_ms) } else { 0 },
             },
