@@ -57,10 +57,11 @@ final class Node {
         nodes.putIfAbsent(node.url, node);
       }
     }
-    if (nodes.values().stream().map(Node::isHttps).distinct().count() != 1) {
-      throw new IllegalArgumentException(
-          "give at least one endpoint, and make them all https or all http");
-    }
+    Claim.require(
+        !nodes.isEmpty(),
+        "endpoints or LOCKSTEAD_ENDPOINTS is empty: give an address like http://10.0.0.1:7401");
+    long schemes = nodes.values().stream().map(Node::isHttps).distinct().count();
+    Claim.require(schemes == 1, "the endpoints must be all https or all http");
     return List.copyOf(nodes.values());
   }
 
