@@ -16,15 +16,17 @@ STREAM_MODULE = "usr/lib/nginx/modules/ngx_stream_module.so"
 CONFIGURATIONS = {"nginx": "nginx.conf", "haproxy": "haproxy.cfg"}
 PREFIX = "/locks"
 REDIS_SECTION = "# For Redis clients."
+LIMIT = re.compile(r"^( *(?:maxconn|fd-hard-limit|worker_connections|worker_rlimit_nofile) )(\d+)", re.MULTILINE)
 
 
 class Balancer:
     """A running load balancer. Only the addresses, paths and logging of its configuration are changed.
 
-    For nodes without a Redis port, that section is deleted, as its comment says.
+    For nodes without a Redis port, that section is deleted, as its comment says. `shrink` divides the limits on
+    connections, so that a small fleet can stand for a large one. Then nginx has one worker, as on a host with one core.
     """
 
-    def __init__(self, program, cluster, folder):
+    def __init__(self, program, cluster, folder, shrink=1):
         folder.mkdir()
         self.address, self.log = f"{LOOPBACK}:{free_port()}", folder / "log"
         self.name, self.url = program, f"http://{self.address}{PREFIX}"
@@ -42,6 +44,9 @@ class Balancer:
             (folder / "modules-enabled/stream.conf").write_text(f"load_module {BALANCERS.folder / STREAM_MODULE};")
         else:
             text = text[: text.index(REDIS_SECTION)]
+        if shrink > 1:
+            text = LIMIT.sub(lambda limit: f"{limit[1]}{int(limit[2]) // shrink}", text)
+            changes |= {"worker_processes auto": "worker_processes 1"}
         for old, new in changes.items():
             text = text.replace(old, new)
         file.write_text(text)
