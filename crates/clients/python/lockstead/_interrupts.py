@@ -18,10 +18,10 @@ from types import CodeType, FrameType
 from . import _green
 
 HANDLE_RUN = asyncio.Handle._run.__code__
-# The instructions with which `with` and `async with` begin, in the versions of Python.
-WITH = {"SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH", "LOAD_SPECIAL"}
-# The instructions after these that call `__enter__`, or await `__aenter__`.
-ENTERING = {"CACHE", "CALL", "EXTENDED_ARG", "GET_AWAITABLE", "LOAD_CONST", "SEND", "YIELD_FROM"}
+# The instruction with which `with` and `async with` begin.
+WITH = "LOAD_SPECIAL"
+# The instructions after it that call `__enter__`, or await `__aenter__`.
+ENTERING = {"CACHE", "CALL", "EXTENDED_ARG", "GET_AWAITABLE", "PUSH_NULL", "LOAD_COMMON_CONSTANT", "SEND"}
 
 
 def is_success(error: BaseException | None) -> bool:
@@ -55,7 +55,7 @@ def is_called_by_with() -> bool:
     for at in range(caller.f_lasti + 2, len(code), 2):
         instruction = dis.opname[code[at]]
         if instruction not in ("CACHE", "COPY", "EXTENDED_ARG"):
-            return instruction in WITH
+            return instruction == WITH
     return False
 
 
@@ -63,7 +63,7 @@ def is_entering_with(frame: FrameType) -> bool:
     """Whether the frame is at the start of a `with` statement."""
     code = frame.f_code.co_code
     instructions = (dis.opname[code[at]] for at in range(frame.f_lasti, -1, -2))
-    return next((each for each in instructions if each not in ENTERING), None) in WITH
+    return next((each for each in instructions if each not in ENTERING), None) == WITH
 
 
 def start_thread(name: str, work: Callable[[], None]) -> None:
