@@ -59,10 +59,15 @@ class OutcomeTest < TestCase
     assert_equal [%w[ArgumentError IOError] * 2, %w[failed done failed] * 2], [said.split, results]
   end
 
+  def test_a_lazy_enumerator_fails_the_job
+    assert_raises(ArgumentError) { run_job { [1, 2].lazy.map { flunk } } }
+    assert_equal %w[failed], results
+  end
+
   def test_other_values_are_a_success_and_an_enumerator_gets_a_warning
     run_job { BasicObject.new }
     run_job { Fiber.new { nil }.tap(&:resume) }
-    run_job { [1, 2].lazy.each_slice(2) { nil } }
+    run_job { [1, 2].each.each_slice(2) { nil } }
     assert_equal %w[done done done], results
     eventually('the warning') { @log.warnings.grep(/Enumerator/).size == 1 }
   end
