@@ -73,9 +73,9 @@ class Lock(Guard):
     `period` is the time at which the period of this run began.
 
     Inside its block, the same thread, task or greenlet may enter `with lock:` again, and any other gets `NotHolder`.
-    Only the outermost block releases the lock, and decides a job's result. If a generator is then still suspended in
-    an inner block, the client warns, and the release waits for the end of that block. A held lock that is
-    garbage-collected gives a `ResourceWarning`.
+    So does any block on a lost lock. The last block to end releases the lock, and a job fails if that block or the
+    outermost one raises. If a generator is still suspended in an inner block after the outermost one, the client
+    warns. A held lock that is garbage-collected gives a `ResourceWarning`.
 
     In a forked child, the lock counts as lost, and releasing it does nothing. A new `with` block on it raises
     `NotHolder`, and one that began before the fork logs a warning at its end.

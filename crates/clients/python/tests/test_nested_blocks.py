@@ -316,3 +316,38 @@ def test_wherever_a_handler_raises_in_an_inner_block_the_outer_one_keeps_the_loc
     """
     assert output(code, name) == "True"
     eventually(lambda: client.get(name) is None)
+
+
+@pytest.mark.parametrize("error", [KeyError, SystemExit(1), KeyboardInterrupt])
+def test_a_job_that_raises_is_no_success_although_a_generator_entered_first(client, name, error):
+    lock = client.lock(name, **JOB)
+    reader = rows(lock)
+    next(reader)
+    with contextlib.suppress(KeyError, SystemExit, KeyboardInterrupt), lock:
+        assert list(reader) == []
+        raise error
+    assert not client.job(name).get("last_success")
+    assert client.get(name) is None
+
+
+def test_no_block_begins_on_a_lost_lock(client, name):
+    outer = client.lock(f"{name}/outer", ttl=2)
+    alone = client.lock(f"{name}/alone", ttl=2)
+    with contextlib.suppress(lockstead.NotHolder), outer:
+        for lock in outer, alone:
+            client.release(lock.name, lock.token)
+            assert lock.wait_until_lost(PATIENCE)
+            with pytest.raises(lockstead.NotHolder, match="was lost"), lock:
+                pytest.fail("the block has run")
+
+
+def test_no_block_of_a_task_begins_on_a_lost_lock(client, name):
+    async def main():
+        lock = await lockstead.AsyncClient().lock(name, ttl=2)
+        client.release(name, lock.token)
+        assert await asyncio.wait_for(lock.wait_until_lost(), PATIENCE)
+        async with lock:
+            pytest.fail("the block has run")
+
+    with pytest.raises(lockstead.NotHolder, match="was lost"):
+        asyncio.run(main())
