@@ -18,5 +18,5 @@ def nightly() -> None:
 
 if __name__ == "__main__":
     scheduler = BlockingScheduler()
-    add_job_on_one_host(scheduler, nightly, CronTrigger(hour=3))
+    add_job_on_one_host(scheduler, nightly, CronTrigger(hour=3), lock_name="jobs/nightly")
     scheduler.start()

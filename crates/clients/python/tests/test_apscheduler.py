@@ -96,26 +96,25 @@ def test_a_job_that_two_schedulers_start_runs_once() -> None:
     assert runs == ["a run"]
 
 
-def test_a_late_run_counts_for_its_scheduled_time_in_the_trigger_s_zone(client) -> None:
+def test_a_late_run_counts_for_its_scheduled_time_in_the_trigger_s_zone(client, name) -> None:
     runs: list[str] = []
     ended: queue.Queue[Any] = queue.Queue()
 
     def job() -> None:
         runs.append("a run")
 
-    job.__name__ = secrets.token_hex(8)
     # It ends after one time, so that the scheduler doesn't skip to today.
     trigger = CronTrigger(hour=3, timezone="Asia/Tokyo", end_date="2024-07-01 12:00:00")
     scheduled = datetime(2024, 6, 30, 18, tzinfo=UTC)
     for _ in range(2):
         scheduler = BackgroundScheduler()
         scheduler.add_listener(ended.put, EVENT_JOB_EXECUTED | EVENT_JOB_ERROR)
-        add_job_on_one_host(scheduler, job, trigger, next_run_time=scheduled, misfire_grace_time=None)
+        add_job_on_one_host(scheduler, job, trigger, lock_name=name, next_run_time=scheduled, misfire_grace_time=None)
         scheduler.start()
         assert ended.get(timeout=30).exception is None
         scheduler.shutdown()
     assert runs == ["a run"]
-    record = client.job(f"jobs/{job.__name__}")
+    record = client.job(name)
     assert (record["zone"], record["done_period"]) == ("Asia/Tokyo", "2024-06-30T18:00:00.000Z")
 
 
@@ -161,7 +160,7 @@ def test_the_periods_of_a_translated_trigger_are_its_times(client, name, fields)
 def test_a_trigger_without_a_translation_is_refused_when_the_job_is_added(trigger, word) -> None:
     scheduler = BackgroundScheduler()
     with pytest.raises(ValueError, match=word):
-        add_job_on_one_host(scheduler, print, trigger)
+        add_job_on_one_host(scheduler, print, trigger, lock_name="any")
     assert scheduler.get_jobs() == []
 
 
@@ -173,16 +172,15 @@ def test_the_package_works_without_apscheduler(name) -> None:
     assert output("print(client.job(name))", name, first="import sys; sys.modules['apscheduler'] = None") == "None"
 
 
-def test_a_job_gets_its_arguments_and_keeps_the_lock_name_of_its_function(host, client) -> None:
+def test_a_job_gets_its_arguments(host, client, name) -> None:
     def job(*args, **kwargs):
         return args, kwargs
 
-    job.__name__ = secrets.token_hex(8)
     kwargs = {"at": 1, "work": 2, "self": 3}
-    added = host.add(job, **only(FIRST), id="report", name="The report", args=[7], kwargs=kwargs)
+    added = host.add(job, **only(FIRST), lock_name=name, id="report", name="The report", args=[7], kwargs=kwargs)
     assert host.outcome() == ((7,), kwargs)
     assert (added.id, added.name) == ("report", "The report")
-    assert client.job(f"jobs/{job.__name__}")["last_success"]
+    assert client.job(name)["last_success"]
 
 
 def steps():
@@ -194,7 +192,8 @@ def steps():
     [
         (steps, {}, "generator"),
         ("module:function", {}, "must be a function"),
-        (functools.partial(print), {}, "pass lock_name"),
+        (print, {"lock_name": None}, "pass a lock_name.*lock_name='jobs/print'"),
+        (functools.partial(print), {"lock_name": None}, "pass lock_name"),
         (lambda: None, {"args": [1]}, "positional arguments"),
         (print, {"args": "ab"}, "args must be a list"),
         (print, {"lock_name": 7}, "lock_name must be a string"),
@@ -206,7 +205,7 @@ def steps():
 def test_wrong_options_are_refused_when_the_job_is_added(job, options, words) -> None:
     scheduler = BackgroundScheduler()
     with pytest.raises((TypeError, ValueError), match=words):
-        add_job_on_one_host(scheduler, job, YEARLY, **options)
+        add_job_on_one_host(scheduler, job, YEARLY, **{"lock_name": "any"} | options)
     assert scheduler.get_jobs() == []
 
 
