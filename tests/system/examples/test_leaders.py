@@ -20,7 +20,7 @@ from tests.support.tools import JAVA
 from tests.system.examples.test_examples import TOOLS, prepare
 
 # The part of an example that stands for the user's work. Ruby's is a call of `lead`.
-PLACEHOLDER = re.compile(r"\S.* the leader's work in place of this line\.|^lead$", re.MULTILINE)
+PLACEHOLDER = re.compile(r"\S.* the leader's work in place of this line\.|(?<=  )lead$", re.MULTILINE)
 # Work that creates the file `leads`, and never ends by itself. In PHP it is one of endless steps.
 WORK = {
     "java": 'new java.io.File("leads").createNewFile(); Thread.sleep(Long.MAX_VALUE);',
@@ -29,13 +29,14 @@ WORK = {
     "python": "open('leads', 'w').close(); threading.Event().wait()",
     "ruby": "File.write('leads', ''); sleep",
 }
-# Work that fails while another part of it goes on. In these languages, the example's block would release the lock.
+# Work that fails while another part of it goes on. The end of the program would release the lock, or stop its renewals.
 FAILING_WORK = {
     "java": "new Thread(() -> { while (true) java.util.concurrent.locks.LockSupport.park(); }).start();"
     # Java ignores errors of its output, but printing can fail in other ways.
     " throw new Error() { public String getMessage() { throw new IllegalStateException(); } };",
     "js": "await Promise.all([new Promise(() => setInterval(() => {}, 1000)), Promise.reject(new Error())]);",
     "python": "threading.Thread(target=threading.Event().wait).start(); raise RuntimeError",
+    "ruby": "started = Queue.new; Thread.new { begin; started << 1; sleep; ensure; sleep; end }; started.pop; raise",
 }
 # PHP's work has ended by the time that it prints the exception, so a blocked output does no harm.
 STOPS_BY_EXCEPTION = {"php"}
@@ -81,15 +82,16 @@ def test_a_leader_stops_at_a_loss_although_its_output_is_blocked(client: str, cl
         assert process.wait(PATIENCE) == (255 if client in STOPS_BY_EXCEPTION else 1)
 
 
-@pytest.mark.parametrize("output", ["/dev/null", "/dev/full"])
-@pytest.mark.parametrize("client", [client for client in CLIENTS if client.values[0] in ("java", "node", "python")])
+@pytest.mark.parametrize("output", ["/dev/null", "/dev/full", "a full pipe"])
+@pytest.mark.parametrize("client", [client for client in CLIENTS if client.values[0] not in STOPS_BY_EXCEPTION])
 def test_a_leader_that_fails_ends_before_its_lock_is_free(
     client: str, output: str, cluster: Cluster, tmp_path: Path
 ) -> None:
     example = with_work(first_election(client), FAILING_WORK)
     candidate = prepare_java(tmp_path, example) if client == "java" else prepare(tmp_path, example)
     variables = os.environ | candidate.environment | {"LOCKSTEAD_ENDPOINTS": cluster.endpoints}
-    with Path(output).open("w") as stderr:
+    with ExitStack() as stack:
+        stderr = full_pipe(stack) if output == "a full pipe" else stack.enter_context(Path(output).open("w"))
         ran = subprocess.run(
             candidate.command, cwd=candidate.folder, env=variables, stderr=stderr, timeout=PATIENCE, check=False
         )
