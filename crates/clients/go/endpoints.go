@@ -14,10 +14,10 @@ import (
 // readEndpoints returns the addresses in a list, each once and in its normal form. All have the same scheme.
 func readEndpoints(list string, logger *slog.Logger) ([]string, error) {
 	if list == "" {
-		list = strings.TrimSpace(os.Getenv("LOCKSTEAD_ENDPOINTS"))
-	}
-	if list == "" {
-		list = "http://127.0.0.1:7401"
+		var isSet bool
+		if list, isSet = os.LookupEnv("LOCKSTEAD_ENDPOINTS"); !isSet {
+			list = "http://127.0.0.1:7401"
+		}
 	}
 	var addresses []string
 	for i, item := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
@@ -40,7 +40,7 @@ func readEndpoints(list string, logger *slog.Logger) ([]string, error) {
 		}
 	}
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("lockstead: the endpoints %q contain no address like http://10.0.0.1:7401", list)
+		return nil, errors.New("lockstead: endpoints or LOCKSTEAD_ENDPOINTS is empty: give an address like http://10.0.0.1:7401")
 	}
 	return addresses, nil
 }

@@ -16,6 +16,7 @@ import (
 const keyFileBytesMax = 1024
 
 var (
+	keyAsPath     = regexp.MustCompile(`^[^\w./]*lsk_[^./\\]{29,}$`)
 	wellFormedKey = regexp.MustCompile(`^lsk_[!-~]*$`)
 	// A key is ASCII, so this turns UTF-16 into UTF-8, too.
 	withoutByteOrderMarks = strings.NewReplacer("\xef\xbb\xbf", "", "\xff\xfe", "", "\xfe\xff", "", "\x00", "")
@@ -79,7 +80,7 @@ func (k *keys) replace(refused []string) bool {
 
 // readKeyFile returns the key in a file, however an editor has saved it. No error shows what is in the file.
 func readKeyFile(path string) (string, error) {
-	if wellFormedKey.MatchString(path) && len(path) > 32 && !strings.ContainsAny(path, `./\`) {
+	if keyAsPath.MatchString(path) {
 		return "", errors.New("the key file is a key, not a path: put it into LOCKSTEAD_KEY")
 	}
 	file, err := os.Open(path)

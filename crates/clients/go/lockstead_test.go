@@ -206,11 +206,9 @@ func TestAddresses(t *testing.T) {
 }
 
 func TestAddressesOfTheEnvironment(t *testing.T) {
-	for endpoints, want := range map[string]string{"http://a:1": "http://a:1", "": "http://127.0.0.1:7401"} {
-		t.Setenv("LOCKSTEAD_ENDPOINTS", endpoints)
-		if client, err := New(""); err != nil || addresses(client) != want {
-			t.Error(client, err)
-		}
+	t.Setenv("LOCKSTEAD_ENDPOINTS", "http://a:1")
+	if client, err := New(""); err != nil || addresses(client) != "http://a:1" {
+		t.Error(client, err)
 	}
 	os.Unsetenv("LOCKSTEAD_ENDPOINTS")
 	if client, err := New(""); err != nil || addresses(client) != "http://127.0.0.1:7401" {

@@ -1,11 +1,13 @@
 """Cases about what a program gives its client: a keep, endpoints, and a file with a key."""
 
+import secrets
 import socket
 
 import pytest
 
 from tests.clients.conformance.cases import trusting
 from tests.clients.conformance.registry import case, not_for
+from tests.support.cluster import Certificates
 from tests.support.expect import FENCE, TOKEN, above, containing, expect
 from tests.support.ports import free_port
 
@@ -44,6 +46,14 @@ def endpoints_may_be_spelt_in_any_usual_way(t):
     ]
     for endpoints in spellings:
         expect(t.client(endpoints)("get", name=t.lock()) | {"endpoints": endpoints}, fences=[])
+
+
+@case
+@not_for("rust", because="it does not read LOCKSTEAD_ENDPOINTS")
+def an_empty_variable_of_endpoints_is_an_error_that_names_it(t):
+    for endpoints in "", " \r\n", ",":
+        said = t.last_words_without_client(endpoints)
+        expect({"said": said}, said=containing("lockstead_endpoints"))
 
 
 @case
@@ -92,6 +102,24 @@ def a_key_may_be_in_quotes(t):
     for number, given in enumerate([{"LOCKSTEAD_KEY": "", "LOCKSTEAD_KEY_FILE": str(file)}, {"LOCKSTEAD_KEY": quoted}]):
         client = t.client(t.secured.endpoints, **environment | given)
         expect(client("acquire", name=f"{t.lock()}/{number}"), token=TOKEN)
+
+
+@case
+def a_key_in_place_of_its_file_is_refused_and_never_shown(t):
+    secret = secrets.token_hex(32)
+    for path in f"lsk_{secret}", f" lsk_{secret}\r\n", f'"lsk_{secret}"', f"\ufefflsk_{secret}":
+        said = t.last_words_without_client(t.secured.endpoints, **trusting(t, key=""), LOCKSTEAD_KEY_FILE=path)
+        expect({"said": said, "shown": secret[:16] in said}, said=containing("file"), shown=False)
+
+
+@case
+def a_ca_that_was_saved_on_windows_is_trusted_alone_and_in_a_bundle(t):
+    certificates = t.secured.certificates
+    other = Certificates(certificates.binary, t.file("ca.pem", b"").with_name("other")).ca.read_text()
+    saved = f"\ufeff{certificates.ca.read_text()}".replace("\n", "\r\n")
+    for number, text in enumerate([saved, other + saved, saved + other]):
+        environment = trusting(t) | {"LOCKSTEAD_CA": str(t.file(f"ca-{number}.pem", text.encode()))}
+        expect(t.client(t.secured.endpoints, **environment)("acquire", name=f"{t.lock()}/{number}"), token=TOKEN)
 
 
 @case

@@ -66,7 +66,7 @@ final class Address
             $addresses[$address->url] = $address;
         }
         if ($addresses === []) {
-            throw new InvalidArgumentException('The endpoints are empty. Give an address like http://10.0.0.1:7401');
+            throw new InvalidArgumentException('endpoints or LOCKSTEAD_ENDPOINTS is empty. Give the address of a node');
         }
         return array_values($addresses);
     }

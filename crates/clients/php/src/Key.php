@@ -30,7 +30,7 @@ final class Key
     /** @throws InvalidArgumentException */
     public static function fromFile(#[\SensitiveParameter] string $path): self
     {
-        if (str_starts_with(trim($path), 'lsk_') && !file_exists($path)) {
+        if (preg_match('~^[^\w./]*lsk_~', $path) && !file_exists($path)) {
             throw new InvalidArgumentException('keyFile or LOCKSTEAD_KEY_FILE must be a path, not the key itself');
         }
         $warnings = new Warnings();

@@ -59,9 +59,9 @@ final class InputTest extends TestCase
         require_once __DIR__ . '/Program.php';
         $program = new Program([], 'php/free', '
             $endpoints = getenv("LOCKSTEAD_ENDPOINTS");
-            putenv("LOCKSTEAD_ENDPOINTS=");
             $_SERVER["HTTP_LOCKSTEAD_ENDPOINTS"] = "http://from-header";
-            foreach ([[$endpoints, ""], ["", $endpoints], ["", ""]] as $values) {
+            foreach ([[$endpoints, ""], ["", $endpoints], [null, null]] as $values) {
+                putenv(implode($values) ? "LOCKSTEAD_ENDPOINTS=" : "LOCKSTEAD_ENDPOINTS");
                 [$_ENV["LOCKSTEAD_ENDPOINTS"], $_SERVER["LOCKSTEAD_ENDPOINTS"]] = $values;
                 $dump = print_r(new Lockstead\Client(), true);
                 echo (int) str_contains($dump, explode(",", implode($values))[0] ?: "http://127.0.0.1:7401");

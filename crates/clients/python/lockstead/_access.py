@@ -1,6 +1,7 @@
 """The API key and the trusted certificates, for nodes at https addresses."""
 
 import os
+import re
 import ssl
 from collections.abc import Container
 
@@ -61,7 +62,7 @@ class Access:
 
 
 def _read(file: str) -> str:
-    if file.startswith("lsk_") and not os.path.exists(file):
+    if re.match(r"[^\w./]*lsk_", file) and not os.path.exists(file):
         raise ValueError("the key file must be the path of a file, not the key itself")
     try:
         with open(file, "rb") as opened:

@@ -103,7 +103,7 @@ class _Tests:
 
     def _note_shell(self) -> None:
         if not self.clusters:
-            self._of_shell |= _places_in(os.environ.get("LOCKSTEAD_ENDPOINTS", "").strip() or DEFAULT)
+            self._of_shell |= _places_in(os.environ.get("LOCKSTEAD_ENDPOINTS", DEFAULT))
 
 
 def _refuse_other_hosts(endpoints: list[Address]) -> None:

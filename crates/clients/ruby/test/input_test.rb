@@ -39,7 +39,7 @@ class InputTest < TestCase
   def test_endpoints_are_read_as_people_write_them
     client = Lockstead::Client.new(" HTTP://Node:1//, [::1]:2\n,,proxy/locks/ ,")
     assert_includes client.inspect, 'http://node:1,http://[::1]:2,http://proxy:80/locks'
-    with_environment('LOCKSTEAD_ENDPOINTS' => '') { assert_includes Lockstead::Client.new.inspect, '127.0.0.1:7401' }
+    with_environment('LOCKSTEAD_ENDPOINTS' => nil) { assert_includes Lockstead::Client.new.inspect, '127.0.0.1:7401' }
     ['http://me:secret,1@node', 'http://node/a?secret', 'node:99999', 'file:///a', ',', 7].each do |endpoints|
       refute_includes assert_raises(ArgumentError) { Lockstead::Client.new(endpoints) }.message, 'secret'
     end

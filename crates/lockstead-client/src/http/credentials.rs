@@ -227,7 +227,8 @@ fn certificates(file: &Path, pem: &str) -> Result<Vec<CertificateDer<'static>>, 
 /// Never repeats a secret that was given in place of its file's name.
 fn unusable(file: &Path, why: impl fmt::Display) -> EndpointError {
     let text = file.display().to_string();
-    if text.trim().starts_with(KEY_PREFIX) || text.contains("PRIVATE KEY") {
+    let is_padding = |letter: char| letter.is_whitespace() || matches!(letter, '"' | '\'' | '\u{feff}');
+    if text.trim_start_matches(is_padding).starts_with(KEY_PREFIX) || text.contains("PRIVATE KEY") {
         return EndpointError {
             text: "(a secret)".to_owned(),
             why: "give the name of a file, not its content".to_owned(),
