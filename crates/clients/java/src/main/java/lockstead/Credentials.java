@@ -6,6 +6,7 @@ import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.nio.file.Files;
+import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
 import java.security.KeyStore;
@@ -133,7 +134,11 @@ final class Credentials {
 
   private static @Nullable Path pathIn(String variable) {
     String path = Host.environment(variable);
-    return path.isEmpty() ? null : Path.of(path);
+    try {
+      return path.isEmpty() ? null : Path.of(path);
+    } catch (InvalidPathException e) { // Its message shows the value, which may be a key.
+      throw new IllegalArgumentException(variable + " is not the path of a file: " + e.getReason());
+    }
   }
 
   /** The key without the quotes and spaces around it. */
@@ -143,7 +148,8 @@ final class Credentials {
 
   /** No error shows what is in the file. */
   private static String readKey(Path path) {
-    if (path.toString().matches("lsk_[^./\\\\]{29,}")) {
+    // A pasted key may begin with a space, a quote or a byte order mark.
+    if (path.toString().matches("[^\\w./\\\\]*lsk_[^./\\\\]{29,}")) {
       throw new IllegalArgumentException(
           "the key file is a key, not a path: put it into LOCKSTEAD_KEY");
     }
