@@ -37,6 +37,7 @@ def queue_length(t, name):
 
 @case
 @not_for("cli", "go", "java", "node", "rust", because="its programs don't fork")
+@not_for("asyncio", because="asyncio resumes no task in a forked child")
 def a_call_that_is_under_way_at_a_fork_goes_on_in_the_parent_only(t):
     client = t.client()
     held = t.cluster.hold(t.lock())

@@ -95,7 +95,8 @@ def all_servers(folder, celery_front):
     celery = ["celery", "--quiet", "--app=tasks", "worker", "--concurrency=3", "--max-tasks-per-child=20"]
     return [
         gunicorn("gunicorn-threads", "--threads=4", "web:wsgi"),
-        gunicorn("gunicorn-gevent", "--worker-class=gevent", "--preload", "green:wsgi"),
+        # As the configuration, it patches before gunicorn makes its queue of signals. Only then do the parent's greenlets run.
+        gunicorn("gunicorn-gevent", "--worker-class=gevent", "--config=python:green", "--preload", "green:wsgi"),
         Server("uvicorn", uvicorn, signal.SIGHUP),
         Server("celery", celery, port=celery_front.port),
         Server("puma", ["puma", "--config", APPS / "puma.rb"], signal.SIGUSR2),
