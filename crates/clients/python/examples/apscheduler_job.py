@@ -6,10 +6,7 @@ Start this on all of them, after installing the client with its extra `apschedul
 from apscheduler.schedulers.blocking import BlockingScheduler
 from apscheduler.triggers.cron import CronTrigger
 
-from lockstead.apscheduler import add_job_on_one_host, run_on_one_host
-
-# For programs that import the adapter from this file.
-__all__ = ["CronTrigger", "add_job_on_one_host", "run_on_one_host"]
+from lockstead.apscheduler import add_job_on_one_host
 
 
 def nightly() -> None:

@@ -13,7 +13,6 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any
 
-import apscheduler_job
 import pytest
 from apscheduler.events import EVENT_JOB_ERROR, EVENT_JOB_EXECUTED, EVENT_JOB_MAX_INSTANCES, EVENT_JOB_MISSED
 from apscheduler.jobstores.memory import MemoryJobStore
@@ -162,10 +161,6 @@ def test_a_trigger_without_a_translation_is_refused_when_the_job_is_added(trigge
     with pytest.raises(ValueError, match=word):
         add_job_on_one_host(scheduler, print, trigger, lock_name="any")
     assert scheduler.get_jobs() == []
-
-
-def test_the_example_still_offers_the_adapter() -> None:
-    assert (apscheduler_job.add_job_on_one_host, apscheduler_job.CronTrigger) == (add_job_on_one_host, CronTrigger)
 
 
 def test_the_package_works_without_apscheduler(name) -> None:
