@@ -36,8 +36,10 @@ fn a_key_from_a_file_is_made_kept_and_rotated_and_an_old_secret_never_returns() 
     for bad in ["", "lsk_456789ab", &FIRST[4..], &format!("{FIRST},"), &format!("{FIRST}\n{SECOND}")] {
         assert!(apply(bad, &allow).must_exit(2).stderr.contains("openssl rand"), "{bad:?}");
     }
-    let slip = as_admin(&["key", "apply", "app", "--secret-file", FIRST, "--allow", "read:*"]).must_exit(2);
-    assert!(!slip.stderr.contains(FIRST), "{slip:?}");
+    for pasted in [FIRST, &format!(" \"{FIRST}\"")] {
+        let slip = as_admin(&["key", "apply", "app", "--secret-file", pasted, "--allow", "read:*"]).must_exit(2);
+        assert!(!slip.stderr.contains(FIRST), "{slip:?}");
+    }
     apply(&format!("\u{feff}{FIRST}\r\n"), &allow).must_exit(0);
     let listed = as_admin(&["key", "list", "--json"]).must_exit(0).stdout;
     apply(FIRST, &allow).must_exit(0);
