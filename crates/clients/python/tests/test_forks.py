@@ -59,7 +59,7 @@ def test_a_child_does_not_repeat_a_release_that_its_exit_interrupts(name):
     assert run(code, name) == "released by the parent"
 
 
-def test_the_calls_of_tasks_end_in_a_child_that_goes_on_running_the_loop(name):
+def test_the_calls_of_tasks_go_on_in_the_parent_while_its_child_uses_the_client(name):
     code = """
         async def main():
             other = lockstead.AsyncClient(timeout=60)
@@ -69,17 +69,17 @@ def test_the_calls_of_tasks_end_in_a_child_that_goes_on_running_the_loop(name):
             # Most of these are queued in the client.
             tasks += [asyncio.ensure_future(other.acquire(f"{name}/{n}")) for n in range(100)]
             await asyncio.sleep(0)
-            is_child = fork()
-            if not is_child: await other.release(name, token)
+            if fork():
+                # asyncio resumes no task here, so the child needs a loop of its own.
+                print(asyncio.run(other.acquire(name + "/child")) is not None)
+                os._exit(0)
+            await other.release(name, token)
             outcomes = await asyncio.gather(*tasks, return_exceptions=True)
             print(*sorted({type(outcome).__name__ for outcome in outcomes}))
-            if is_child:
-                print(client.acquire(name + "/child") is not None)
-                os._exit(0)
             await outcomes[0].release()
         asyncio.run(main())
     """
-    assert run(code, name) == "Unavailable\nTrue\nAsyncLock str"
+    assert run(code, name) == "True\nAsyncLock str"
 
 
 def test_an_inherited_guard_is_lost_and_begins_no_block(name):
