@@ -86,7 +86,8 @@ def expect_no_second_cluster() -> None:
     for host in HOSTS:
         on_host(host, "systemctl stop lockstead; mv /var/lib/lockstead /volume; rm /node.log")
     for host in HOSTS:
-        on_host(host, "systemctl start lockstead")
+        # Outside a container, systemd shares the root at boot. That lets a service see later mounts.
+        on_host(host, "mount --make-shared /; systemctl start lockstead")
     for host in HOSTS:
         wait_for_log(host, "forbids creating one|^ready: ")
     assert attempt("lockstead acquire deploy --timeout 2s").returncode == 69
