@@ -73,8 +73,8 @@ class Lock(Guard):
     `period` is the time at which the period of this run began.
 
     Inside its block, the same thread, task or greenlet may enter `with lock:` again, and any other gets `NotHolder`.
-    So does any block on a lost lock. The last block to end releases the lock, and a job fails if that block or the
-    outermost one raises. If a generator is still suspended in an inner block after the outermost one, the client
+    Entering a lost lock also raises `NotHolder`. The last block to end releases the lock, and a job fails if that block
+    or the outermost one raises. If a generator is still suspended in an inner block after the outermost one, the client
     warns. A held lock that is garbage-collected gives a `ResourceWarning`.
 
     In a forked child, the lock counts as lost, and releasing it does nothing. A new `with` block on it raises
