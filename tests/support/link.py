@@ -112,12 +112,9 @@ class Link(Listener):
 
     `rule` turns a request into a `Response`, into bytes after which the connection is closed, or into None, which closes
     it at once. The link names `leader` as the leader: by default nobody, so that clients keep coming this way.
-
-    With `level=3` it refuses what is newer, as a node of that level does, or as one does that `knows_later_levels`.
     """
 
-    def __init__(self, node, listens_at=LOOPBACK, prefix="", leader=None, level=None, knows_later_levels=False, port=0):
-        self.level, self.knows_later_levels = level, knows_later_levels
+    def __init__(self, node, listens_at=LOOPBACK, prefix="", leader=None, port=0):
         self.prefix, self.leader, self.cluster_id = prefix, leader, node.cluster_id
         self.rule, self.requests = self.forward, []
         self.lost = self.refused = self.shortened = 0
@@ -226,24 +223,12 @@ class Link(Listener):
     def serve(self):
         self.rule, self.refused = self.forward, 0
 
-    def refusal_by_level(self, request):
-        if self.level != 3:
-            return None
-        is_cancel, is_poll = request.path == "/v1/locks/cancel", any("continued" in each for each in request.acquires)
-        if self.knows_later_levels and (is_cancel or is_poll):
-            return self.error(409, code="needs_upgrade", message="upgrade all nodes")
-        if is_cancel:
-            return self.error(404, code="not_found", message="there is no such path")
-        if is_poll:
-            return self.error(400, code="invalid_field", field="continued", message='unknown field "continued"')
-        return None
-
     def pass_on(self, client):
         with client.makefile("rb") as stream:
             while True:
                 request = Request.read(client, stream)
                 self.requests.append(request)
-                response = self.refusal_by_level(request) or self.rule(request)
+                response = self.rule(request)
                 request.is_answered = True
                 if not isinstance(response, Response):
                     return client.sendall(response or b"")
