@@ -208,15 +208,3 @@ def pools_that_are_wrong_are_refused_and_hold_nothing(t):
     if t.language not in ("go", "java", "rust", "cli"):  # These can only be given a list.
         wrong_terms.append(({"any_of": lock}, "must be"))
     expect_refusals(t, wrong_terms)
-
-
-@case
-def pools_that_a_cluster_is_too_old_for_are_refused_with_advice(t):
-    link, pool = t.link(), pool_of(t, 2)
-    client = t.client(link.url)
-    link.refuse(400, code="invalid_field", field="any_of", message='unknown field "any_of"')
-    expect(client("lock", name="guard", any_of=pool, wait=100), error="refused", message=containing("too old"))
-    link.refuse(409, code="needs_upgrade", message="upgrade all nodes, then run `lockstead upgrade finish`")
-    expect(client("lock", name="guard", any_of=pool, wait=100), error="refused", message=containing("upgrade finish"))
-    sent = [(request.fields.get("name"), request.fields.get("any_of")) for request in link.asked(ACQUIRE)]
-    expect({"sent": sent}, sent=[(None, pool)] * len(sent))

@@ -24,7 +24,7 @@ DISTURBED_AT_ONCE = 3
 # For clusters whose leader stays. Fewer heartbeats save much CPU time, and a busy machine causes no election.
 STEADY = ["--election-ms=1500"]
 # These modules have the longest cases. They begin first, so that the others go on beside them.
-LONG_TOPICS = "long_waits", "older", "many_locks", "batches", "polls", "orphans"
+LONG_TOPICS = "long_waits", "many_locks", "batches", "polls", "orphans"
 
 
 @dataclass

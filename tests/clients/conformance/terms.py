@@ -157,12 +157,12 @@ def expect_refusals(t, wrong_terms, **environment):
 
 
 @case
-def terms_that_a_cluster_is_too_old_for_are_refused_and_never_replaced_by_others(t):
+def terms_that_a_cluster_refuses_are_never_replaced_by_others(t):
     link, lock = t.link(), t.lock()
-    client, new_fields = t.client(link.url), {"mode", "limit", "permits", "names"}
+    client, term_fields = t.client(link.url), {"mode", "limit", "permits", "names"}
 
     def fields_sent():
-        sent = {tuple(sorted(new_fields & request.fields.keys())) for request in link.asked(ACQUIRE)}
+        sent = {tuple(sorted(term_fields & request.fields.keys())) for request in link.asked(ACQUIRE)}
         link.requests.clear()
         return {"sent": sent}
 
@@ -172,7 +172,7 @@ def terms_that_a_cluster_is_too_old_for_are_refused_and_never_replaced_by_others
     link.refuse(400, code="invalid_field", message="unknown field")
     expect(client("acquire", name=lock, also=[f"{lock}/2"]), error="refused")
     expect(fields_sent(), sent={("names",)})
-    # An older node refuses every field that it doesn't know.
+    # A call sends only the terms that it needs.
     link.serve()
     expect(client("acquire", name=lock), token=TOKEN)
     expect(fields_sent(), sent={()})
