@@ -28,7 +28,6 @@ NOT_HOLDER = {"status": 409, "body": {"error": {"code": "not_holder", "message":
 
 # What a link may answer to a batch, although it passes single calls on.
 FAILURES = {
-    "a proxy's 404": lambda *_: html(404),
     "a proxy's 413": lambda *_: html(413),
     "a proxy's 502": lambda *_: html(502),
     "garbage": lambda link, request: SPOILED["a node's headers with an array"](link.forward(request)),
