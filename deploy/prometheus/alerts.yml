@@ -88,7 +88,7 @@ groups:
 
       - alert: LocksteadSeparateClusters
         # A node has found another cluster in its --join. Or several nodes lead, which also shows clusters whose nodes
-        # have no --join, or are older. Clusters that are meant to be separate need their own values of `cluster`.
+        # have no --join. Clusters that are meant to be separate need their own values of `cluster`.
         expr: |
           max by (cluster) (lockstead_other_clusters{job="lockstead"}) > 0
           or sum by (cluster) (lockstead_leading{job="lockstead"}) > 1
@@ -268,18 +268,9 @@ groups:
     rules:
       - alert: LocksteadCertificateExpires
         # The node says what is soon: the last fifth of the lifetime, and at most 30 days.
-        # Older nodes don't. They get 30 days, or 10 for a public CA, which renews later.
         expr: |
-          (
-            lockstead_certificate_expiry_timestamp_seconds{job="lockstead"} - time()
-            and lockstead_expires_soon{job="lockstead"} > 0
-          ) or (
-            (
-              lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of!="public"} - time() < 30 * 86400
-              or lockstead_certificate_expiry_timestamp_seconds{job="lockstead", of="public"} - time() < 10 * 86400
-            )
-            unless lockstead_expires_soon{job="lockstead"}
-          )
+          lockstead_certificate_expiry_timestamp_seconds{job="lockstead"} - time()
+          and lockstead_expires_soon{job="lockstead"} > 0
         # Short enough for a certificate that lasts an hour.
         for: 5m
         labels:
@@ -421,13 +412,7 @@ groups:
           runbook: docs/operations.md#limits
 
       - alert: LocksteadConnectionsNearMax
-        # Older nodes lack the ratio. Their limit is 10,000, if they have enough file descriptors.
-        expr: |
-          max without (limit) (lockstead_limit_used_ratio{job="lockstead", limit="connections"}) >= 0.8
-          or (
-            lockstead_http_connections{job="lockstead"} / 10000 > 0.8
-            unless ignoring (limit) lockstead_limit_used_ratio{job="lockstead", limit="connections"}
-          )
+        expr: max without (limit) (lockstead_limit_used_ratio{job="lockstead", limit="connections"}) >= 0.8
         for: 5m
         labels:
           severity: warning

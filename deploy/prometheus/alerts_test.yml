@@ -86,8 +86,8 @@ tests:
         values: "0+9000x400"
       - series: lockstead_refusals_total{job="lockstead", cluster="main", instance="b:1", code="limit_exceeded"}
         values: "7x400"
-      - series: lockstead_http_connections{job="lockstead", cluster="main", instance="b:1"}
-        values: "900x400"
+      - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="b:1", limit="connections"}
+        values: "0.09x400"
       - series: lockstead_expiries_total{job="lockstead", cluster="main", instance="b:1"}
         values: "0+10x400"
       - series: lockstead_grants_total{job="lockstead", cluster="main", instance="b:1"}
@@ -925,37 +925,15 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
 
-  - name: an older node is near its limit of connections
-    interval: 15s
-    input_series:
-      - series: up{job="lockstead", cluster="main", instance="a:1"}
-        values: "1x80"
-      - series: lockstead_http_connections{job="lockstead", cluster="main", instance="a:1"}
-        values: "8000x8 8001x30 7000x40"
-      - series: lockstead_http_connections{job="lockstead", cluster="main", instance="b:1"}
-        values: "8000x80"
-    promql_expr_test:
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 7m
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 7m30s
-        exp_samples: [{labels: '{alertname="LocksteadConnectionsNearMax", instance="a:1"}', value: 1}]
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 15m
-
-  - name: the ratio of connections counts, and not their number
+  - name: one node is near its limit of connections
     interval: 1m
     input_series:
       - series: up{job="lockstead", cluster="main", instance="a:1"}
         values: "1x30"
       - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="a:1", limit="connections"}
         values: "0.8x10"
-      - series: lockstead_http_connections{job="lockstead", cluster="main", instance="a:1"}
-        values: "800x10"
       - series: lockstead_limit_used_ratio{job="lockstead", cluster="main", instance="b:1", limit="connections"}
         values: "0.79x10"
-      - series: lockstead_http_connections{job="lockstead", cluster="main", instance="b:1"}
-        values: "9000x10"
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 4m45s
@@ -1140,23 +1118,6 @@ tests:
         eval_time: 15m30s
         exp_samples: [{labels: '{alertname="LocksteadHoldsExpire", cluster="many"}', value: 1}]
 
-  - name: a certificate of an older node is not renewed
-    interval: 1m
-    input_series:
-      - series: up{job="lockstead", cluster="main", instance="a:1"}
-        values: "1x200"
-      - series: lockstead_certificate_expiry_timestamp_seconds{job="lockstead", cluster="main", instance="a:1", of="node"}
-        values: "2595600x200"
-      - series: lockstead_certificate_expiry_timestamp_seconds{job="lockstead", cluster="main", instance="a:1", of="ca"}
-        values: "315360000x200"
-    promql_expr_test:
-      # 30 days before the end, and five minutes after that.
-      - expr: ALERTS{alertstate="firing"}
-        eval_time: 1h5m
-      - expr: count by (alertname, of) (ALERTS{alertstate="firing"})
-        eval_time: 2h2m
-        exp_samples: [{labels: '{alertname="LocksteadCertificateExpires", of="node"}', value: 1}]
-
   - name: a certificate that lasts an hour is renewed late, and a CA that lasts a week is fine
     interval: 1m
     input_series:
@@ -1222,6 +1183,8 @@ tests:
         values: "1x200"
       - series: lockstead_certificate_expiry_timestamp_seconds{job="lockstead", cluster="main", instance="a:1", of="public"}
         values: "867600x200"
+      - series: lockstead_expires_soon{job="lockstead", cluster="main", instance="a:1", of="public"}
+        values: "0x60 1x140"
       - series: lockstead_certificates_refused{job="lockstead", cluster="main", instance="a:1"}
         values: "0x100 1x100"
     promql_expr_test:

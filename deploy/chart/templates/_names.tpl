@@ -46,13 +46,11 @@ labels:
 
 {{/*
 How many ordinals may be members before this upgrade, or 0 without a StatefulSet. `kubectl scale` can raise this number,
-but not lower it. Older charts have no annotation, so their list of nodes counts.
+but not lower it.
 */}}
 {{- define "lockstead.replicasBefore" -}}
-{{- $name := include "lockstead.name" . -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- $listed := lookup "v1" "ConfigMap" $.Release.Namespace $name | dig "data" "join" "" | splitList "," | len -}}
-{{- max .spec.replicas (dig "metadata" "annotations" "lockstead/replicas" $listed .) -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "lockstead.name" .) -}}
+{{- max .spec.replicas (dig "metadata" "annotations" "lockstead/replicas" 0 .) -}}
 {{- else -}}
 0
 {{- end -}}

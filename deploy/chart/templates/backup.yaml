@@ -2,7 +2,7 @@
 The CronJob that saves backups. Its containers run in turn, and each only if the one before has succeeded. So a run that
 fails deletes nothing. Each run writes a file of its own, whole or not at all.
 */ -}}
-{{- /* After --reuse-values from an older chart, there is no .Values.backup. */}}
+{{- /* --reuse-values keeps the values that a release was installed with, which may have no `backup`. */}}
 {{- $backup := .Values.backup | default dict }}
 {{- if $backup.schedule }}
 {{- $name := include "lockstead.name" . }}

@@ -26,7 +26,7 @@
 {{- if and .Values.restore.secret (not .Values.restore.keys) }}
   {{- fail "restore.secret needs restore.keys: keep or drop the API keys in the backup." }}
 {{- end }}
-{{- /* After --reuse-values from an older chart, there is no .Values.redis. */}}
+{{- /* --reuse-values keeps the values that a release was installed with, which may have no `redis`. */}}
 {{- $redisPort := int (.Values.redis).port }}
 {{- if and (.Values.redis).defaultTtl (not $redisPort) }}
   {{- fail "redis.defaultTtl needs redis.port." }}

@@ -29,7 +29,7 @@ spec:
       containers:
         - name: remove-members
           {{- include "lockstead.hookContainer" . | nindent 10 }}
-            # A pod may have replaced an earlier member. Older images ignore this variable, but would refuse the flag.
+            # A pod may have replaced an earlier member.
             - {name: LOCKSTEAD_SUCCESSOR_OK, value: "true"}
           args:
             - member

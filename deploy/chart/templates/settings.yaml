@@ -6,8 +6,7 @@ A rollback puts back the ConfigMap of an old revision, which may allow a new clu
 Kubernetes merges `stringData` into `data`, and leaves that alone when a later manifest has no `stringData`. So what the
 Secret was told lasts through a rollback and through a rendering without `lookup`, and ends with the release.
 
-The permission is a variable, and no flag: a pod that finds neither object creates nothing, and nor does an image that
-doesn't know LOCKSTEAD_EXISTING_CLUSTER.
+The permission is a variable, and no flag: a pod that finds neither object creates nothing.
 */ -}}
 {{- $name := include "lockstead.name" . }}
 {{- $isSet := kindIs "bool" .Values.existingCluster }}
@@ -15,9 +14,9 @@ doesn't know LOCKSTEAD_EXISTING_CLUSTER.
 {{- if not $isSet }}
   {{- /* An upgrade may follow an install that never formed a cluster. A ready pod proves one. */}}
   {{- $ready := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 | int }}
-  {{- $known := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "existing-cluster" "" }}
+  {{- $bootstrap := lookup "v1" "ConfigMap" .Release.Namespace $name | dig "data" "LOCKSTEAD_BOOTSTRAP" "" }}
   {{- $kept := lookup "v1" "Secret" .Release.Namespace (print $name "-exists") | dig "data" "LOCKSTEAD_EXISTING_CLUSTER" "" }}
-  {{- $exists = or (gt $ready 0) (has "true" (list $known (b64dec $kept))) }}
+  {{- $exists = or (gt $ready 0) (eq $bootstrap "false") (eq (b64dec $kept) "true") }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
@@ -25,8 +24,6 @@ metadata:
   {{- include "lockstead.metadata" (list . "") | nindent 2 }}
 data:
   LOCKSTEAD_BOOTSTRAP: {{ not $exists | quote }}
-  # The pods of chart 0.3.0 can't start without this, and they still run during an upgrade.
-  existing-cluster: {{ quote $exists }}
   {{- if gt (int .Values.replicas) 1 }}
   join: {{ include "lockstead.endpoints" . | replace (printf "%s://" (include "lockstead.scheme" .)) "" | quote }}
   {{- end }}

@@ -94,7 +94,7 @@ spec:
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
-          # The later one wins. A rollback to an older chart deletes them while these pods still run.
+          # The later one wins. Both are optional, so that a node can restart even if one was deleted.
           envFrom:
             - configMapRef: {name: {{ $name }}, optional: true}
             - secretRef: {name: {{ $name }}-exists, optional: true}

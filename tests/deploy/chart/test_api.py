@@ -11,7 +11,7 @@ import pytest
 
 from tests.deploy.chart.control_plane import CONTROL_PLANE_TOOLS, Release, run, wait_for
 from tests.support.manual import mentioned
-from tests.support.product import ROOT, under_test
+from tests.support.product import LAST_RELEASE_COMMIT, ROOT, under_test
 from tests.support.tools import Conda, Debian
 
 
@@ -98,8 +98,8 @@ def install(release, *values, replicas=3):
     wait_for("the pods", lambda: len(release.pods()) == replicas)
 
 
-def install_older(release, commit, folder, replicas):
-    run("git", "-C", ROOT, "archive", "--output", folder / "old.tar", commit, "deploy")
+def install_last_release(release, folder, replicas):
+    run("git", "-C", ROOT, "archive", "--output", folder / "old.tar", LAST_RELEASE_COMMIT, "deploy")
     run("tar", "-xf", "old.tar", cwd=folder)
     old = [release.release, folder / "deploy/chart", "-n", release.namespace, f"--set=replicas={replicas}"]
     run(release.program, "install", "--no-hooks", *old)
@@ -149,9 +149,9 @@ def entries_of(source, release):
     return {key: base64.b64decode(value).decode() if kind == "secretRef" else value for key, value in entries.items()}
 
 
-def may_create_a_cluster(release, node=None):
-    """Whether a node that started now on an empty volume could, even if its image has no --existing-cluster."""
-    node, variables = node or node_of(release), {}
+def may_create_a_cluster(release):
+    """Whether a node that started now on an empty volume could create a cluster."""
+    node, variables = node_of(release), {}
     for source in node["envFrom"]:
         variables |= entries_of(source, release)
     return "--bootstrap" in node["args"] or variables.get("LOCKSTEAD_BOOTSTRAP") == "true"
@@ -278,7 +278,7 @@ def test_redis_is_off_by_default_and_only_the_service_for_clients_leads_to_it(re
         ]
         return [word for word in node["args"] if "redis" in word], routes
 
-    # The values of an older chart have no `redis`.
+    # After --reuse-values, the values may have no `redis`.
     assert redis() == redis("redis=null") == ([], [])
     assert redis("redis.port=6379") == (["--redis-listen=0.0.0.0:6379"], [(release.name, 6379, 6379)])
     options = ["--redis-listen=[::]:6380", "--redis-default-ttl=1m 30s"]
@@ -288,7 +288,7 @@ def test_redis_is_off_by_default_and_only_the_service_for_clients_leads_to_it(re
 
 
 def test_backups_are_off_by_default(release):
-    # The values of an older chart have no `backup`.
+    # After --reuse-values, the values may have no `backup`.
     assert "CronJob" not in accepted(release) | accepted(release, "backup=null")
     assert "until you create the PersistentVolumeClaim" in release.helm("install", "--dry-run=server", BACKUP).stdout
 
@@ -403,9 +403,7 @@ def test_members_are_removed_before_an_upgrade_only_if_it_shrinks_and_before_eve
 def test_the_cluster_exists_from_the_first_upgrade_that_finds_a_ready_pod(release, replicas):
     def exists_after_upgrade(*values):
         release.helm("upgrade", "--no-hooks", *values)
-        exists = release.api.get("configmaps", release.namespace, release.name)["data"]["existing-cluster"]
-        assert may_create_a_cluster(release) == (exists == "false")
-        return exists
+        return not may_create_a_cluster(release)
 
     def set_ready(count):
         status = {"phase": "Running", "conditions": [{"type": "Ready", "status": str(bool(count))}]}
@@ -414,13 +412,15 @@ def test_the_cluster_exists_from_the_first_upgrade_that_finds_a_ready_pod(releas
         wait_for("the count", lambda: release.api.get(*nodes)["status"].get("readyReplicas", 0) == count)
 
     install(release, replicas=replicas)
-    assert exists_after_upgrade() == "false"
+    assert not exists_after_upgrade()
     set_ready(1)
-    assert exists_after_upgrade() == "true"
+    assert exists_after_upgrade()
     set_ready(0)
-    assert exists_after_upgrade() == "true"
-    assert exists_after_upgrade("existingCluster=false") == "false"
-    assert exists_after_upgrade("existingCluster=true") == "true"
+    assert exists_after_upgrade()
+    release.kubectl("delete", f"secret/{release.name}-exists")
+    assert exists_after_upgrade()
+    assert not exists_after_upgrade("existingCluster=false")
+    assert exists_after_upgrade("existingCluster=true")
 
 
 @both_helms
@@ -443,17 +443,11 @@ def test_without_lookup_the_cluster_exists_until_the_values_deny_it(release, opt
 
 
 @both_helms
-@pytest.mark.parametrize("replicas", [1, 3])
-def test_a_pod_can_restart_and_creates_no_cluster_during_a_rollback_to_an_older_chart(release, replicas, tmp_path):
-    # The chart of 0.2.0.
-    install_older(release, "df7ef9a", tmp_path, replicas)
-    assert "After a rollback to the older chart" in release.helm("upgrade", "--no-hooks", "existingCluster=true").stdout
-    node = node_of(release)
+def test_the_cluster_still_exists_after_a_rollback_to_the_last_release(release, tmp_path):
+    install_last_release(release, tmp_path, replicas=3)
+    release.helm("upgrade", "--no-hooks", "existingCluster=true")
     release.helm("rollback", "--no-hooks")
-    settings = release.api.get("configmaps", release.namespace, release.name) or {"data": {}}
-    needed = [variable["valueFrom"].get("configMapKeyRef") for variable in node["env"]]
-    assert {reference["key"] for reference in needed if reference} <= set(settings["data"])
-    assert not may_create_a_cluster(release, node)
+    assert not may_create_a_cluster(release)
     release.helm("rollback", "2", "--no-hooks")
     assert not may_create_a_cluster(release)
 
@@ -474,8 +468,7 @@ def test_changes_that_the_nodes_would_not_survive_are_refused(release):
 @both_helms
 @pytest.mark.parametrize("replicas", [1, 5])
 def test_scaling_to_zero_keeps_the_claims_also_with_an_upgrade_meanwhile(release, replicas, tmp_path):
-    # The chart of 0.4.0, which let Kubernetes delete them.
-    install_older(release, "9f7ba7ec", tmp_path, replicas)
+    install_last_release(release, tmp_path, replicas)
     claims = lasting_claims(release)
     assert len(claims) == replicas
     release.helm("upgrade", "--no-hooks")
