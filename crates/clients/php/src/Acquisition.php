@@ -12,7 +12,7 @@ namespace Lockstead;
  */
 final class Acquisition
 {
-    /** An older leader keeps a place for only 2 s, and the next poll needs some of that time to get there. */
+    /** The leader keeps a place for only 5 s, and the next poll needs some of that time to get there. */
     private const BETWEEN_POLLS_SECONDS_MAX = 1.0;
     /** Bounds the releases that were put off for this acquire, because the caller waits for them. */
     private const CLEANUP_SECONDS_MAX = 3.0;
@@ -44,7 +44,7 @@ final class Acquisition
         $this->selfWait = new SelfWait($cluster, $terms);
         $this->holds = $terms->wait > 0 ? $this->registry->callerHolds->header($cluster) : null;
         $this->start = Clock::now();
-        $this->polls = new Polls($cluster, $this->start, $this->start + $terms->wait);
+        $this->polls = new Polls($this->start, $this->start + $terms->wait);
         $this->fields = $terms->fields();
         $this->leftovers = new Leftovers($cluster, $terms);
     }
@@ -197,9 +197,6 @@ final class Acquisition
                 unset($this->fields['zone_rule']);
                 continue;
             }
-            if ($this->polls->noteRefusal($answer)) {
-                continue;
-            }
             JobWarnings::passOn($this->cluster->log, $this->terms->name, $answer);
             if ($answer->code !== 'held' || !$this->polls->goesOn) {
                 return $answer;
@@ -254,10 +251,10 @@ final class Acquisition
     {
         $this->unregister();
         if ($this->isUnavailable) {
-            // An outage costs a call one brief try, which the earlier chores may have had, and no search.
-            $this->leftovers->clear(seconds: $this->hasCaughtUp ? INF : 0.0);
+            // An outage costs a call one brief try, which the earlier chores may have had.
+            $this->leftovers->clear($this->hasCaughtUp ? INF : 0.0);
         } elseif (!$this->isSettled) {
-            $this->leftovers->clear(search: $this->fields);
+            $this->leftovers->clear();
         }
         FatalErrors::forget($this);
     }

@@ -49,6 +49,7 @@ final class Answer
         'last_success' => '?run',
     ];
     private const LOCK = ['name' => 'string', 'holders' => 'holders'];
+    private const HELD = [...self::LOCK, 'holder_count' => 'int', 'permits_taken' => 'int'];
     private const HOLDER = ['fence' => 'int', 'expires_in_ms' => 'int', 'owner' => '?string', 'metadata' => '?array'];
     private const RUN = ['fence' => 'int', 'started_at' => 'string', 'host' => '?string'];
     /** No gateway makes these up, and some strip the headers of errors. */
@@ -90,15 +91,19 @@ final class Answer
         }
         /** @var array{code: string, message: string} $error */
         $error = $body['error'];
+        $refusal = new self($error, $error['code']);
+        if ($refusal->isHeld() && !self::has($error, self::HELD)) {
+            return new Trouble($stranger, !$isTemporary && $status !== 429);
+        }
         // This node's clock may be the wrong one, so the others are asked too.
         if ($isOfNode && $error['code'] === 'clock_ahead') {
             return new Trouble(Text::printable($error['message']), isNothingDone: true, isClockAhead: true);
         }
         if (!$isTemporary && ($isOfNode || in_array($error['code'], self::CODES_WITHOUT_HEADER, true))) {
-            return new self($error, $error['code']);
+            return $refusal;
         }
         return $isOfNode
-            ? self::troubleOf(new self($error, $error['code']))
+            ? self::troubleOf($refusal)
             : new Trouble("HTTP $status: " . Text::quoted($error['message']), !$isTemporary && $status !== 429);
     }
 
@@ -109,19 +114,15 @@ final class Answer
             return $this;
         }
         $message = Text::printable($this->string('message'));
-        if ($this->code === 'invalid_field' && $this->string('field') === 'any_of') {
-            $message .= ': this node is too old for pools. Upgrade all nodes, then run `lockstead upgrade finish`';
-        }
         /** @var list<Holder> $holders */
         $holders = $this->fields['holders'] ?? [];
         throw match (true) {
-            // A restored cluster grants nothing for a while, and nobody holds the lock.
-            $this->code === 'done', $this->code === 'held' && $this->int('hold_off_ms') === 0 =>
+            $this->isHeld() =>
                 new HeldException(
                     $message,
                     $this->code,
                     $holders,
-                    $this->string('name') === '' ? null : $this->string('name'),
+                    $this->string('name'),
                     $this->int('holder_count'),
                     $this->int('permits_taken'),
                     $this->time('period'),
@@ -175,16 +176,10 @@ final class Answer
         return is_array($pause) ? (new self($pause))->string('reason') : null;
     }
 
-    /** Whether the node is too old for `zone_rule`, or can't parse it. */
+    /** Whether the node can't parse the host's `zone_rule`. */
     public function refusesZoneRule(): bool
     {
         return $this->code === 'invalid_field' && $this->string('field') === 'zone_rule';
-    }
-
-    /** Whether the cluster may be too old for `continued`. */
-    public function mayRefusePoll(): bool
-    {
-        return $this->code === 'needs_upgrade' || ($this->code !== null && $this->string('field') === 'continued');
     }
 
     /** Until when the lock is surely held, whatever the clocks do. */
@@ -211,6 +206,12 @@ final class Answer
             }
         }
         return true;
+    }
+
+    /** Whether others are in the way. A restored cluster also says `held` for a while, but nobody holds the lock. */
+    private function isHeld(): bool
+    {
+        return $this->code === 'done' || ($this->code === 'held' && $this->int('hold_off_ms') === 0);
     }
 
     /** For a node's error that decides nothing. */

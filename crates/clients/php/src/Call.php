@@ -20,8 +20,6 @@ final class Call
     public bool $maybeDone = false;
     /** Whether that is so for a copy other than the one whose answer has decided. */
     public bool $hasLooseCopy = false;
-    /** @var list<Answer> the answers that came at the same time as the one that has decided */
-    public array $otherAnswers = [];
 
     private readonly Process $process;
     private readonly Transport $transport;
@@ -29,7 +27,10 @@ final class Call
     private readonly Troubles $troubles;
     /** @var array<int, Exchange> by object id, oldest first */
     private array $open = [];
-    private ?WaitWatch $watch = null;
+    /** The open try that waits for a lock. */
+    private ?Exchange $waiting = null;
+    /** When that try is given up, because its answer is late. */
+    private float $lateAt = INF;
     /** Behind one address, the idle connections may lead to the same dead host as a wait that was abandoned. */
     private bool $distrustsIdle = false;
     private ?Key $key;
@@ -108,7 +109,7 @@ final class Call
     {
         $this->startDue();
         while (true) {
-            $wakeAt = min($this->watch?->dueAt() ?? $this->nextTryAt(), $this->endsAt());
+            $wakeAt = min($this->waiting === null ? $this->nextTryAt() : $this->lateAt, $this->endsAt());
             $this->transport->advance(max(0.0, min($wakeAt - Clock::now(), 1.0)));
             // Answers come before timers: the process may have been stopped while one arrived.
             $answer = $this->collect();
@@ -147,7 +148,7 @@ final class Call
 
     private function startDue(): void
     {
-        while ($this->watch === null) {
+        while ($this->waiting === null) {
             $node = $this->schedule->next($this->open);
             if ($node === null) {
                 return;
@@ -196,7 +197,8 @@ final class Call
             $usual = max(1.0, 3 * $this->cluster->nodes->roundTrip($node));
             $doublings = min($this->abandonedWaits[$node->url] ?? 0, 3);
             $doubled = min($usual * 2 ** $doublings, Schedule::PATIENCE_SECONDS_MAX);
-            $this->watch = new WaitWatch($try, $this->transport, max($usual, $doubled));
+            $this->lateAt = $try->sent + $wait + max($usual, $doubled);
+            $this->waiting = $try;
         }
         $this->start($try);
     }
@@ -209,13 +211,12 @@ final class Call
 
     private function checkWait(): void
     {
-        $watch = $this->watch;
-        $trouble = $watch?->check();
-        if ($watch !== null && $trouble !== null) {
-            $url = $watch->waiting->node->url;
+        $try = $this->waiting;
+        if ($try !== null && Clock::now() >= $this->lateAt) {
+            $url = $try->node->url;
             $this->abandonedWaits[$url] = ($this->abandonedWaits[$url] ?? 0) + 1;
             $this->distrustsIdle = true;
-            $this->fail($watch->waiting, $trouble);
+            $this->fail($try, new Trouble(sprintf('no answer for %.1f s', Clock::now() - $try->sent)));
         }
     }
 
@@ -230,8 +231,7 @@ final class Call
             }
         }
         $answers = array_values(array_filter($answers));
-        $this->otherAnswers = array_slice($answers, 1);
-        if ($this->otherAnswers !== []) {
+        if (count($answers) > 1) {
             $this->maybeDone = $this->hasLooseCopy = true;
         }
         return $answers[0] ?? null;
@@ -301,7 +301,7 @@ final class Call
             }
         }
         // The leader may have moved meanwhile, and then this address is no hint any more.
-        if ($this->watch === null && $this->cluster->nodes->isTrusted($greeting->node)) {
+        if ($this->waiting === null && $this->cluster->nodes->isTrusted($greeting->node)) {
             $this->schedule->began(count($this->open));
             $this->send($greeting->node);
         }
@@ -309,7 +309,7 @@ final class Call
 
     private function changeKey(?Key $refused): bool
     {
-        if ($refused === null || $this->watch !== null) {
+        if ($refused === null || $this->waiting !== null) {
             return false;
         }
         $this->refusedKeys[] = $refused;
@@ -358,9 +358,8 @@ final class Call
             $this->maybeDone = $this->hasLooseCopy = true;
         }
         unset($this->open[spl_object_id($try)]);
-        if ($this->watch !== null && $this->watch->waiting === $try) {
-            $this->watch->close();
-            $this->watch = null;
+        if ($this->waiting === $try) {
+            $this->waiting = null;
         }
     }
 }

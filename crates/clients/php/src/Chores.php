@@ -30,25 +30,25 @@ final class Chores
         }
     }
 
-    /** Tries a chore until this time. Returns null if no node has answered, and keeps the chore then. */
-    public function attempt(Cluster $cluster, Chore $chore, float $until): ?Answer
+    /** Tries a chore until this time. Says whether a node has answered, and keeps the chore if none has. */
+    public function attempt(Cluster $cluster, Chore $chore, float $until): bool
     {
         // It goes to the end, so that one that is never answered holds up no others.
         unset($this->queue[spl_object_id($chore)]);
         $this->add($chore);
         $left = $until - Clock::now();
         if ($left <= 0) {
-            return null;
+            return false;
         }
         // A second node has its turn within the time.
         $request = new Request($chore->path, $chore->body, $until, min(1.0, $left / 2), isBrief: true);
         try {
-            $answer = (new Call($cluster, $request))->run();
+            (new Call($cluster, $request))->run();
         } catch (LocksteadException) {
-            return null;
+            return false;
         }
         unset($this->queue[spl_object_id($chore)]);
-        return $answer;
+        return true;
     }
 
     /**
@@ -71,7 +71,7 @@ final class Chores
             }
         }
         foreach ($this->thatMayFree($names) + $this->queue as $chore) {
-            if (Clock::now() >= $until || $this->attempt($cluster, $chore, $until) === null) {
+            if (Clock::now() >= $until || !$this->attempt($cluster, $chore, $until)) {
                 return false;
             }
         }

@@ -18,8 +18,6 @@ final class Cluster
     public ?string $id = null;
     /** Whether the log already says that renewals fail. */
     public bool $hasWarnedOfRenewals = false;
-    /** When the cluster has last refused `continued`. */
-    public float $refusedPollAt = -INF;
     /** @var list<array{Transport, float}> at most one, with the time of its last use */
     private array $idle = [];
 

@@ -25,7 +25,7 @@ class HeldException extends LocksteadException
 
     /**
      * @param list<Holder> $holders who has the lock, as in the HTTP interface: the oldest 100 at most
-     * @param string|null  $name    the lock that is in the way; null if the node is too old to say it
+     * @param string|null  $name    the lock that is in the way
      * @param DateTimeImmutable|null $period       with a schedule: when the period began that you asked for
      * @param DateTimeImmutable|null $holderPeriod with a schedule: the period that the holder runs, if it runs one
      * @param bool $isOfPool whether the lock is the first of a pool that has no free lock
@@ -36,16 +36,15 @@ class HeldException extends LocksteadException
         string $errorCode,
         public readonly array $holders,
         public readonly ?string $name = null,
-        int $holderCount = 0,
-        int $permitsTaken = 0,
+        ?int $holderCount = null,
+        ?int $permitsTaken = null,
         public readonly ?DateTimeImmutable $period = null,
         public readonly ?DateTimeImmutable $holderPeriod = null,
         bool $isOfPool = false,
         public readonly ?string $paused = null,
     ) {
-        // An older node shows all holders, and doesn't count them.
-        $this->holderCount = max($holderCount, count($holders));
-        $this->permitsTaken = max($permitsTaken, count($holders));
+        $this->holderCount = $holderCount ?? count($holders);
+        $this->permitsTaken = $permitsTaken ?? count($holders);
         $isKnown = $holders !== [] && count($holders) === $this->holderCount;
         $this->expiresIn = $isKnown ? max(array_column($holders, 'expires_in_ms')) / 1000 : null;
         $text = $holders === [] ? $message : $this->inWords($holders[0]);

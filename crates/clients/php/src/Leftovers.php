@@ -7,17 +7,13 @@ namespace Lockstead;
 /**
  * One request id, and what its copies may leave behind: a lock that no caller knows of, or a place in the queue.
  *
- * A cancel ends both. An older cluster refuses it, and there the grants are released. But a grant with an owner always
- * stays: another program with that owner may have got it too, and count on it.
+ * A cancel ends both. But a grant with an owner stays: another program with that owner may have got it too, and count
+ * on it.
  *
  * @internal
  */
 final class Leftovers
 {
-    private const SEARCH_SECONDS_MAX = 3.0;
-    /** If the search for a grant takes a free lock, and that answer is lost too, the lock is taken for this long. */
-    private const SEARCH_TTL_MS = 1000;
-
     public readonly string $requestId;
     private readonly Process $process;
     /** The newest call with this id. */
@@ -26,8 +22,6 @@ final class Leftovers
     private bool $hasLooseCopy = false;
     /** Whether the leader keeps a place in the queue for the next request. */
     private bool $hasPlace = false;
-    /** @var array<int, Answer> by fence */
-    private array $grants = [];
 
     public function __construct(private readonly Cluster $cluster, private readonly Terms $terms)
     {
@@ -45,11 +39,6 @@ final class Leftovers
         $this->hasLooseCopy = $this->hasLooseCopy || $this->call?->hasLooseCopy === true;
         $call = $this->call = new Call($this->cluster, $request, $this->call->abandonedWaits ?? []);
         $answer = $call->run();
-        foreach ([$answer, ...$call->otherAnswers] as $each) {
-            if ($each->code === null) {
-                $this->grants[$each->int('fence')] = $each;
-            }
-        }
         // Any other refusal may have come before the queue was reached.
         if (in_array($answer->code, [null, 'held', 'done', 'already_done'], true)) {
             $this->hasPlace = $answer->code === 'held' && $polls->isContinued;
@@ -70,75 +59,28 @@ final class Leftovers
     /**
      * Ends everything. The id must not be used again.
      *
-     * @param array<string, mixed>|null $search  the acquire's fields, to ask an older cluster for an unseen grant
-     * @param float                     $seconds a limit on the brief try
+     * @param float $seconds a limit on the brief try
      */
-    public function clear(?array $search = null, float $seconds = INF): void
+    public function clear(float $seconds = INF): void
     {
         if ($this->process->isInherited()) {
             return;
         }
         $this->call?->close();
         $maybeGranted = $this->hasLooseCopy || $this->call?->maybeDone === true;
-        if (!$maybeGranted && !$this->hasPlace) {
-            return;
-        }
-        $isRefused = $this->cancel(null, Clock::now() + min($seconds, $this->cluster->nodes->briefSeconds()));
-        if ($isRefused && $maybeGranted && $search !== null && $this->grants === [] && $this->terms->owner === null) {
-            $this->search($search);
+        if ($maybeGranted || $this->hasPlace) {
+            $this->cancel(null, Clock::now() + min($seconds, $this->cluster->nodes->briefSeconds()));
         }
     }
 
-    /** Says whether the cluster has refused. */
-    private function cancel(?int $exceptFence, float $until): bool
+    private function cancel(?int $exceptFence, float $until): void
     {
         $body = array_intersect_key($this->terms->fields(), ['name' => 0, 'names' => 0, 'any_of' => 0]);
         $body += ['request_id' => $this->requestId] + ($exceptFence === null ? [] : ['except_fence' => $exceptFence]);
         $cancel = new Chore(Request::CANCEL, $body, $this->terms->wantedNames());
-        $answer = $this->attempt($cancel, $until);
-        if ($answer !== null && $answer->code === null) {
-            return false;
+        // A forked child leaves the chore to its parent.
+        if (!$this->process->isInherited()) {
+            $this->cluster->chores->attempt($this->cluster, $cancel, $until);
         }
-        // A cancel without an answer may still be refused later.
-        foreach ($this->terms->owner === null ? $this->grants : [] as $fence => $grant) {
-            if ($fence !== $exceptFence) {
-                $this->release($grant, $until);
-            }
-        }
-        return $answer !== null;
-    }
-
-    /**
-     * The same request id gets the same grant, if there is one.
-     *
-     * @param array<string, mixed> $fields
-     */
-    private function search(array $fields): void
-    {
-        $body = ['request_id' => $this->requestId, 'ttl_ms' => self::SEARCH_TTL_MS, 'delay_ms' => 0] + $fields;
-        $until = Clock::now() + min($this->cluster->timeout, self::SEARCH_SECONDS_MAX);
-        try {
-            $answer = (new Call($this->cluster, new Request(Request::ACQUIRE, $body, $until)))->run();
-        } catch (LocksteadException) {
-            // The TTL ends the lock.
-            return;
-        }
-        if ($answer->code === null) {
-            $this->release($answer, Clock::now() + $this->cluster->nodes->briefSeconds());
-        }
-    }
-
-    private function release(Answer $grant, float $until): void
-    {
-        $name = $this->terms->nameIn($grant);
-        $body = ['name' => $name, 'token' => $grant->string('token')];
-        $release = new Chore(Request::RELEASE, $body, $this->terms->sharing->names($name));
-        $this->attempt($release, $until);
-    }
-
-    /** A forked child leaves the chore to its parent. */
-    private function attempt(Chore $chore, float $until): ?Answer
-    {
-        return $this->process->isInherited() ? null : $this->cluster->chores->attempt($this->cluster, $chore, $until);
     }
 }

@@ -11,12 +11,7 @@ namespace Lockstead;
  */
 final class Polls
 {
-    public const SECONDS_MAX = 5.0;
-
-    /** For a cluster that keeps no place after a poll. Proxies close connections that are silent for a minute. */
-    private const OLDER_SECONDS_MAX = 50.0;
-    /** How long a cluster that has refused a poll counts as older. It may be upgraded. */
-    private const OLDER_FOR_SECONDS = 60.0;
+    private const SECONDS_MAX = 5.0;
     /** A wait that a node ends at once must not become a busy loop. */
     private const INTERVAL_SECONDS_MIN = 1.0;
 
@@ -27,11 +22,8 @@ final class Polls
     private bool $skipsWait = false;
     private float $pauseEnds = 0.0;
 
-    public function __construct(
-        private readonly Cluster $cluster,
-        private readonly float $start,
-        private readonly float $end,
-    ) {
+    public function __construct(private readonly float $start, private readonly float $end)
+    {
     }
 
     /** @param bool $skipsWait this request doesn't wait, and is not the last one */
@@ -44,26 +36,15 @@ final class Polls
     public function fields(): array
     {
         $now = Clock::now();
-        $polls = $now - $this->cluster->refusedPollAt >= self::OLDER_FOR_SECONDS;
         $left = max(0.0, $this->end - $now);
-        $wait = $this->skipsWait ? 0.0 : min($left, $polls ? self::SECONDS_MAX : self::OLDER_SECONDS_MAX);
+        $wait = $this->skipsWait ? 0.0 : min($left, self::SECONDS_MAX);
         $this->goesOn = $this->skipsWait || $left > $wait;
         $this->pauseEnds = $now + min($wait, self::INTERVAL_SECONDS_MIN);
         $fields = ['wait_ms' => Seconds::toMilliseconds($wait), 'queued_ms' => (int) (($now - $this->start) * 1000)];
-        if ($polls && $left > $wait) {
+        if ($left > $wait) {
             $this->isContinued = $fields['continued'] = true;
         }
         return $fields;
-    }
-
-    /** Says whether the cluster may be too old for `continued`. The next requests then leave it out. */
-    public function noteRefusal(Answer $answer): bool
-    {
-        if (!$this->isContinued || !$answer->mayRefusePoll()) {
-            return false;
-        }
-        $this->cluster->refusedPollAt = Clock::now();
-        return true;
     }
 
     /** Returns at once, unless the node has ended the last wait early. */

@@ -60,7 +60,7 @@ final class Sharing
         return [$first, ...$this->also];
     }
 
-    /** @return array<string, mixed> the fields of a request, without unused ones, because older nodes refuse them */
+    /** @return array<string, mixed> the fields of a request, without unused ones */
     public function fields(string $first): array
     {
         $locks = $this->also === [] ? ['name' => $first] : ['names' => $this->names($first)];

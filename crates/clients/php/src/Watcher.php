@@ -32,8 +32,6 @@ final class Watcher
     private bool $hasDelivered = false;
     private bool $hasWarned = false;
     private float $pause = self::PAUSE_SECONDS_MIN;
-    /** @var array<string, true> the URLs whose latest answer says that they have no watch */
-    private array $tooOld = [];
     /** @var list<Key> */
     private array $refusedKeys = [];
 
@@ -116,7 +114,6 @@ final class Watcher
      */
     private function follow(Address $node, float $patience): Generator
     {
-        unset($this->tooOld[$node->url]);
         $this->hasDelivered = false;
         $path = $this->path . ($this->after === null ? '' : '&after=' . rawurlencode($this->after));
         $try = new Exchange($node, $path, null, null, $this->cluster->keys->first());
@@ -127,7 +124,7 @@ final class Watcher
             if (!$try->isEventStream()) {
                 return $this->refusal($try);
             }
-            [$this->hasOpened, $this->refusedKeys, $this->tooOld] = [true, [], []];
+            [$this->hasOpened, $this->refusedKeys] = [true, []];
             $stableAt = Clock::now() + self::STABLE_SECONDS;
             $reader = new EventReader($this->after);
             while ($try->hasStreamBytes()) {
@@ -177,20 +174,13 @@ final class Watcher
         if ($answer instanceof Trouble) {
             return $answer;
         }
-        if ($answer->code === 'not_found') {
-            $this->tooOld[$try->node->url] = true;
-            if (count($this->tooOld) === count($this->cluster->nodes->givenUrls())) {
-                throw new RefusedException('The nodes are too old for watch. Upgrade them', 'not_found');
-            }
-            return new Trouble('it is too old for watch');
-        }
         if ($try->key !== null && in_array($answer->code, ['unauthenticated', 'forbidden'], true)) {
             $this->refusedKeys[] = $try->key;
             if ($this->cluster->keys->otherThan($this->refusedKeys) !== null) {
                 return null;
             }
         }
-        if (in_array($try->status, [400, 401, 403], true)) {
+        if (in_array($try->status, [400, 401, 403, 404], true)) {
             $answer->orThrow();
         }
         return new Trouble(Text::quoted($answer->string('message')));

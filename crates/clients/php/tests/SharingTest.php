@@ -9,6 +9,7 @@ use Lockstead\Client;
 use Lockstead\HeldException;
 use Lockstead\Lock;
 use Lockstead\RefusedException;
+use Lockstead\UnavailableException;
 use PHPUnit\Framework\TestCase;
 use TypeError;
 
@@ -69,6 +70,29 @@ final class SharingTest extends TestCase
         $lock = $this->client->using(shared: true)->lock($this->name);
         $this->expectException(InvalidArgumentException::class);
         $lock->keep(60);
+    }
+
+    public function testAHeldThatLacksAFieldIsNoAnswer(): void
+    {
+        require_once __DIR__ . '/Program.php';
+        require_once __DIR__ . '/Proxy.php';
+        $code = 'try {
+            (new Lockstead\Client(timeout: 0))->acquire($name);
+        } catch (Lockstead\LocksteadException $error) {
+            echo $error::class;
+        }';
+        $held = ['code' => 'held', 'message' => 'held', 'name' => 'x', 'holders' => []];
+        $held += ['holder_count' => 0, 'permits_taken' => 0];
+        foreach (['nothing', 'name', 'holders', 'holder_count', 'permits_taken'] as $field) {
+            $body = ['error' => array_diff_key($held, [$field => 0])];
+            $proxy = new Proxy();
+            $said = $proxy->serve(
+                new Program([], "$this->name/$field", $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]),
+                fn (string $request, string $answer): string =>
+                    str_contains($request, '/acquire') ? Proxy::rewrite($answer, 409, $body) : $answer,
+            );
+            self::assertSame($field === 'nothing' ? HeldException::class : UnavailableException::class, $said, $field);
+        }
     }
 
     public function testHeldSumsUpSeveralHoldersInOneLine(): void
