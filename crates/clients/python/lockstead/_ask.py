@@ -2,10 +2,11 @@
 
 Invariants:
 1. A slow try stays open while others are started. The first deciding answer wins.
-2. An acquire that waits has one open try, which is a short poll. At an older cluster it is long, and its node is probed.
+2. An acquire that waits has one open try, which is a short poll.
 3. The leader's hint gets nothing but a bare /livez before it has shown our cluster id. Nothing waits for that.
 """
 
+import functools
 import math
 import os
 import random
@@ -29,10 +30,6 @@ from .errors import Refused, Unavailable
 POLL_MAX = 5.0
 # The same for a request that borrows a connection.
 BRIEF_POLL = 0.005
-# The same for a cluster that keeps no place after a poll. Proxies close connections that are silent for a minute.
-OLDER_WAIT_MAX = 50.0
-# How long a cluster that has refused a poll counts as older. It may be upgraded.
-OLDER_FOR = 60.0
 # After this a try counts as slow. Every try gets this long, even at the end of the caller's time.
 SLOW = 1.0
 # A node that works answers within this, even if it has no leader.
@@ -81,13 +78,6 @@ class _Try:
         self.wait: float = self.body.get("wait_ms", 0) / 1000  # How long the node may keep it in the queue.
         self.has_more_wait = has_more_wait  # The caller waits for longer than this try.
         self.is_slow = False
-        self.probe: Exchange | None = None
-        self.probe_at = exchange.started + SLOW
-
-    def close(self) -> None:
-        self.exchange.close()
-        if self.probe:
-            self.probe.close()
 
 
 class Ask:
@@ -164,7 +154,7 @@ class Ask:
         finally:
             for one in self._tries:
                 self.is_unsure = self.is_unsure or one.exchange.is_sent
-                one.close()
+                one.exchange.close()
             if self._hint_check:
                 self._hint_check.close()
 
@@ -191,7 +181,7 @@ class Ask:
             one.exchange.advance()
             if one.exchange.outcome is not None:
                 self._tries.remove(one)
-                one.close()
+                one.exchange.close()
                 self._note_connection(one.exchange.outcome)
                 if answer := self._judge(one, one.exchange.outcome):
                     replies.append(Reply(one.exchange.started, answer))
@@ -233,12 +223,9 @@ class Ask:
         if answer.code == "clock_ahead" and self._may_another_accept_clock(one.address):
             return self._failed(one, _answers.as_trouble(answer))
         if answer.status == 400 and answer.body.get("field") == "zone_rule" and "zone_rule" in one.body:
-            # An older node, or a rule that it can't parse. The request id stays: another try may have got the lock.
+            # The node can't parse the host's rule. The request id stays: another try may have got the lock.
             self._body = {field: value for field, value in (self._body or {}).items() if field != "zone_rule"}
             return self._failed(one, Trouble(Fault.STALE, "the zone's rule was refused", changed_nothing=True))
-        if "continued" in one.body and (answer.code == "needs_upgrade" or answer.body.get("field") == "continued"):
-            cluster.no_polls_until = now() + OLDER_FOR
-            return self._failed(one, Trouble(Fault.STALE, "the cluster is too old for polls", changed_nothing=True))
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(one.key)
             if cluster.access.replace_key(self._refused_keys):
@@ -304,44 +291,22 @@ class Ask:
         return math.inf
 
     def _watch_wait(self, one: _Try) -> float:
-        """Abandons a wait if its answer is late, or if its node shows no life during a long one."""
+        """Abandons a wait if its answer is late."""
         patience = max(SLOW, 3 * self._cluster.round_trips.get(one.address, 0.0))
         patience = min(patience * 2 ** min(self._waits_abandoned[one.address], 3), ANSWER_MAX)
-        if one.wait > POLL_MAX:
-            end = min(one.exchange.moved + one.wait + ANSWER_MAX, self._probe(one, patience))
-            wake = end if one.probe else min(end, one.probe_at)
-        else:
-            # A node that takes no connection is left without sitting out the wait.
-            wake = end = one.exchange.moved + (one.wait if one.exchange.is_sent else SLOW) + patience
+        # A node that takes no connection is left without sitting out the wait.
+        end = one.exchange.moved + (one.wait if one.exchange.is_sent else SLOW) + patience
         if now() < end:
-            return wake
+            return end
         self._waits_abandoned[one.address] += 1
         # Behind one address, the idle connections may lead to the same dead host.
         self._cluster.pool.close_older(one.address, 0.0)
         self._abandon(one)
         return math.inf
 
-    def _probe(self, one: _Try, patience: float) -> float:
-        """Asks for a sign of life every second. Returns when the node counts as dead, as things stand."""
-        if one.probe is None:
-            if now() < one.probe_at:
-                return math.inf
-            one.probe = self._livez(one.address, one.key, may_reuse=True)
-        one.probe.advance()
-        outcome = one.probe.outcome
-        if outcome is None:
-            return one.probe.moved + patience
-        if isinstance(outcome, Response):
-            self._cluster.round_trips[one.address] = now() - one.probe.started
-            one.probe_at = now() + SLOW
-        elif outcome.fault is not Fault.STALE:
-            return -math.inf
-        one.probe = None
-        return math.inf
-
     def _abandon(self, one: _Try) -> None:
         self._tries.remove(one)
-        one.close()
+        one.exchange.close()
         self._failed(one, SILENT)
 
     def _check_hint(self) -> None:
@@ -353,7 +318,8 @@ class Ask:
             slow = {one.address for one in self._tries if not one.wait and now() >= one.exchange.started + self._slow}
             if not all(address in self._troubles or address in slow for address in cluster.endpoints):
                 return
-            check = self._hint_check = self._livez(cluster.hint, key="", may_reuse=False)
+            request = functools.partial(encode, cluster.hint, LIVEZ, None, None, "")
+            check = self._hint_check = Exchange(cluster.pool, cluster.hint, request, may_reuse=False)
         check.advance()
         if check.outcome is None and now() < check.moved + ANSWER_MAX and check.address == cluster.hint:
             return
@@ -445,24 +411,18 @@ class Ask:
 
     def _acquire_at(self, started: float) -> tuple[Json, bool]:
         """The body of an acquire's next try, and whether the caller waits for longer than that."""
-        polls = started >= self._cluster.no_polls_until
-        longest = BRIEF_POLL if self._is_borrowing else POLL_MAX if polls else OLDER_WAIT_MAX
+        longest = BRIEF_POLL if self._is_borrowing else POLL_MAX
         longest_ms = 0 if self._tries_first else ms(longest)
-        left_ms = ms(min(max(0.0, self._budget.wait_end - started), 2 * OLDER_WAIT_MAX))  # The wait may be infinite.
+        left_ms = ms(min(max(0.0, self._budget.wait_end - started), 2 * POLL_MAX))  # The wait may be infinite.
         has_more_wait = left_ms > longest_ms
         return {
             **(self._body or {}),
             "wait_ms": min(left_ms, longest_ms),
-            **({"continued": True} if polls and has_more_wait else {}),
+            **({"continued": True} if has_more_wait else {}),
         }, has_more_wait
 
-    def _livez(self, address: Address, key: str, *, may_reuse: bool) -> Exchange:
-        return Exchange(
-            self._cluster.pool, address, lambda: encode(address, LIVEZ, None, None, key), may_reuse=may_reuse
-        )
-
     def _wait(self, until: float) -> Wait:
-        exchanges = [self._hint_check, *(exchange for one in self._tries for exchange in (one.exchange, one.probe))]
+        exchanges = [self._hint_check, *(one.exchange for one in self._tries)]
         sockets = []
         for exchange in filter(None, exchanges):
             if exchange.outcome is not None:

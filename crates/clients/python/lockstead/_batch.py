@@ -99,7 +99,7 @@ class Batch:
             return self._node_failed()
         answers = _answers.read_batch(RENEW, [hold.renewal for hold in self._holds], outcome)
         if answers is None or not is_ours:
-            # An older node or a proxy may refuse only batches. The single calls will meet any real refusal.
+            # A proxy may refuse only batches. The single calls will meet any real refusal.
             if not 400 <= outcome.status < 500:
                 cluster.has_failed(address)
             return self._pause(f"HTTP {outcome.status}, but no answers of this cluster")

@@ -26,8 +26,6 @@ class Cluster:
         # The hint, once a node of this cluster has answered there.
         self.verified: Address | None = None
         self.round_trips: dict[Address, float] = {}
-        # The cluster has refused `continued`, and counts as an older one until then.
-        self.no_polls_until = -math.inf
         self.no_batches_until: dict[Address, float] = {}
         # Since when every batch has failed at an address, and when a single renewal was last served there.
         self.batches_fail_since: dict[Address, float] = {}

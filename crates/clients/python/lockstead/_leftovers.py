@@ -2,7 +2,7 @@
 
 import os
 
-from ._answers import ACQUIRE, CANCEL, RELEASE, Answer
+from ._answers import CANCEL, Answer
 from ._ask import ANSWER_MAX, Ask, Budget
 from ._cluster import Cluster
 from ._inputs import Json
@@ -17,8 +17,7 @@ class Leftovers:
     """All copies of one request. Its id is never used again once `cancel` was called."""
 
     def __init__(self, cluster: Cluster, request: Json, pid: int) -> None:
-        self.request = request
-        self.grant: Answer | None = None
+        self._request = request
         self._cluster = cluster
         self._pid = pid
 
@@ -36,22 +35,9 @@ class Leftovers:
     def cancel(self, except_fence: int | None, budget: Budget) -> Steps[Answer]:
         """Returns the answer to the cancel. After `Unavailable` it may be called again."""
         fields = ("name", "names", "any_of", "request_id")
-        body = {field: self.request[field] for field in fields if field in self.request}
+        body = {field: self._request[field] for field in fields if field in self._request}
         if except_fence is not None:
             body["except_fence"] = except_fence
         # A second node is asked while the caller still waits.
         _, answer = yield from Ask(self._cluster, CANCEL, body, budget, slow=self.patience / 2).run()
-        # A grant with an owner is never released unasked: another program with that owner may be counting on it.
-        if answer.status != 200 and except_fence is None and self.request["owner"] is None:
-            yield from self._give_back(budget)
         return answer
-
-    def _give_back(self, budget: Budget) -> Steps[None]:
-        """For an older cluster, which refuses a cancel. There the same request finds a grant whose answer is missing."""
-        if self.grant is None:
-            _, answer = yield from Ask(self._cluster, ACQUIRE, self.request, budget.without_wait()).run()
-            if answer.status != 200:
-                return
-            self.grant = answer
-        proof = {"name": self.grant.body["name"], "token": self.grant.body["token"]}
-        yield from Ask(self._cluster, RELEASE, proof, budget).run()

@@ -235,8 +235,7 @@ class Client:
         """Makes a job known before its first run, so that it becomes overdue if it never runs. Safe to repeat.
 
         Returns when its next period begins. `schedule` and `zone` are those of `lock`. `overdue_after` is how long after
-        the start of a period the job is overdue without a success. A cluster that is too old for this raises `Refused`,
-        with the code `needs_upgrade` or `not_found`.
+        the start of a period the job is overdue without a success.
         """
         return run(self._calls.declare_job(declaration(name, schedule, zone, overdue_after)))
 

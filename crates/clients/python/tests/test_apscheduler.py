@@ -425,24 +425,14 @@ def test_a_declaration_is_repeated_until_a_node_answers_or_the_job_is_gone(host,
     assert caplog.text.count(f"'{name}' is not declared yet") == 1
 
 
-@pytest.mark.parametrize(
-    ("status", "code", "overdue_after", "words"),
-    [
-        (404, "not_found", None, None),
-        (409, "needs_upgrade", None, None),
-        (404, "not_found", 90, "overdue_after has no effect"),
-        (409, "other_zone", None, "could not be declared: it says other_zone"),
-    ],
-)
-def test_a_refused_declaration_stops_no_job(host, client, proxy, name, caplog, status, code, overdue_after, words):
-    refused = refusal(status, code)
+def test_a_refused_declaration_stops_no_job(host, client, proxy, name, caplog):
+    refused = refusal(409, "other_zone")
     proxy.answer = lambda asked: refused if asked.path.endswith("declare") else forward(asked).whole()
-    job = host.add(
-        lambda: "ran", YEARLY, lock_name=name, overdue_after=overdue_after, client=lockstead.Client(proxy.url)
-    )
+    job = host.add(lambda: "ran", YEARLY, lock_name=name, client=lockstead.Client(proxy.url))
     host.add(print, YEARLY, lock_name=f"{name}/next")
     eventually(lambda: client.job(f"{name}/next"))
-    assert [words in message for message in caplog.messages if name in message] == ([True] if words else [])
+    words = "could not be declared: it says other_zone"
+    assert [words in message for message in caplog.messages if name in message] == [True]
     job.modify(next_run_time=datetime.now(UTC))
     assert host.outcome() == "ran"
 

@@ -133,7 +133,7 @@ def test_each_answer_decides_only_its_own_lock(program, proxy):
         said({"answers": [refusal(409, "not_holder")] * 2}, cluster="theirs"),
         b"no HTTP",
     ],
-    ids=["older node", "too many answers", "another cluster", "garbage"],
+    ids=["refused", "too many answers", "another cluster", "garbage"],
 )
 def test_single_calls_follow_a_failed_batch_without_a_warning(program, proxy, failure, caplog):
     play_node(proxy, lambda _: failure)

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import pytest
-from support import NODE, Asked, forward, output, refusal, response
+from support import NODE, Asked, forward, output, response
 
 import lockstead
 from lockstead import _log
@@ -174,10 +174,7 @@ def test_the_errors_of_a_declaration_reach_the_caller(kind, result, proxy, name)
     assert proxy.asked == []
     with pytest.raises(lockstead.Refused) as malformed:
         result(kind().declare_job(name, "at three", zone="UTC"))
-    proxy.answer = lambda asked: refusal(404, "not_found") if asked.body else forward(asked).whole()
-    with pytest.raises(lockstead.Refused) as too_old:
-        result(kind(proxy.url).declare_job(name, **NIGHTLY))
-    assert (malformed.value.code, too_old.value.code) == ("invalid_field", "not_found")
+    assert malformed.value.code == "invalid_field"
 
 
 @pytest.mark.parametrize("is_async", [False, True])

@@ -188,7 +188,7 @@ def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, client, name, 
             granted.add(asked.body["name"])
             return proxy.hang()
         elif asked.path.endswith("acquire"):
-            return refusal(409, "held")
+            return refusal(409, "held", name=asked.body["name"], holders=[], holder_count=0, permits_taken=0)
         return forward(asked).whole()
 
     async def main():

@@ -41,16 +41,17 @@ def test_a_full_semaphore_counts_its_holders_and_names_the_oldest(client, name):
     assert (copy.name, copy.holder_count, copy.permits_taken) == (name, 2, 4)
 
 
-def test_an_older_node_s_refusal_has_a_name_and_counts_too(proxy, client, name):
-    def of_an_older_node(asked):
+@pytest.mark.parametrize("field", ["name", "holders", "holder_count", "permits_taken"])
+def test_a_held_that_lacks_a_field_is_no_answer(proxy, client, name, field):
+    def without_the_field(asked):
         said = forward(asked)
         if said.status == 409:
-            error = {key: json.loads(said.body)["error"][key] for key in ("code", "message", "holders")}
-            said = said._replace(body=json.dumps({"error": error}).encode())
+            body = json.loads(said.body)
+            del body["error"][field]
+            said = said._replace(body=json.dumps(body).encode())
         return said.whole()
 
-    proxy.answer = of_an_older_node
+    proxy.answer = without_the_field
     client.acquire(name)
-    with pytest.raises(lockstead.Held, match=name) as held:
-        lockstead.Client(proxy.url).acquire(name)
-    assert (held.value.name, held.value.holder_count, held.value.permits_taken) == (name, 1, 1)
+    with pytest.raises(lockstead.Unavailable):
+        lockstead.Client(proxy.url, timeout=0.5).acquire(name)

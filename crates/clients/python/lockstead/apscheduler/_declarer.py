@@ -8,12 +8,10 @@ from .. import _log
 from .._inputs import Json
 from .._route import Route
 from .._steps import run
-from ..errors import Error, Refused, Unavailable
+from ..errors import Error, Unavailable
 
 PAUSE_MIN = 0.5
 PAUSE_MAX = 30.0
-# The refusals of a cluster that knows no declarations. It runs the jobs all the same.
-TOO_OLD = ("needs_upgrade", "not_found")
 
 
 @dataclass
@@ -85,10 +83,7 @@ def _is_answered(declaration: _Declaration) -> bool:
         declaration.has_warned = True
         return False
     except Error as error:
-        if not isinstance(error, Refused) or error.code not in TOO_OLD:
-            _log.warn_aloud(f"the job {name!r} could not be declared: {error}")
-        elif "overdue_after_ms" in declaration.request:
-            _log.warn_aloud(f"overdue_after has no effect on the job {name!r}: upgrade the cluster, then restart this")
+        _log.warn_aloud(f"the job {name!r} could not be declared: {error}")
     except Exception as error:  # noqa: BLE001 The other jobs must still be declared.
         _log.failure(f"the job {name!r} could not be declared", error)
     else:
