@@ -9,7 +9,7 @@ module Lockstead
 
   # Somebody else has the lock, or waits for it. Try again later, or wait for longer.
   class Held < Error
-    # The lock that is in the way; nil if the node is too old to say it.
+    # The lock that is in the way.
     attr_reader :name
     # Who has it, as the API says it: the oldest 100 at most. Empty if others only wait for it.
     attr_reader :holders

@@ -5,7 +5,7 @@ require_relative 'test_case'
 # The limit on the acquires under way, and the callers that queue for it.
 class AdmissionTest < TestCase
   FIRST_LIMIT = 64
-  %i[Admission Answer Call Limit Ticket].each { const_set(_1, Lockstead.const_get(_1)) }
+  %i[Admission Limit Ticket].each { const_set(_1, Lockstead.const_get(_1)) }
 
   def setup
     super
@@ -81,20 +81,6 @@ class AdmissionTest < TestCase
     assert_equal "ran\n", said
   end
 
-  def test_a_grant_to_a_copy_of_the_first_try_is_not_released_under_its_holder
-    9.times { admission_of(@client).add(Object.new) }
-    strays = []
-    @node.intercept do |call, fields, perform|
-      next unless call == 'acquire' && fields[:wait_ms].zero?
-
-      strays << Answer.new(JSON.parse(perform.call.lines.last, symbolize_names: true))
-      FakeNode.error(409, 'held', holders: [])
-    end
-    token = with_other_answers(strays) { @client.acquire('x', wait: 60) }
-    eventually('the client is idle') { idle? }
-    assert_equal [%w[acquire acquire], token], [@node.calls, @node.locks.dig('x', :token)]
-  end
-
   def test_releases_queue_while_the_cluster_is_silent_and_none_is_lost
     client = Lockstead::Client.new(@node.url, timeout: 100)
     tokens = Array.new((2 * FIRST_LIMIT) + 10) { |number| client.acquire("x#{number}") }
@@ -113,16 +99,6 @@ class AdmissionTest < TestCase
   def admission_of(client) = client.instance_variable_get(:@cluster).admission
   def line_state(name) = @admission.acquires.instance_variable_get(name)
   def queue_size = line_state(:@queue).size
-
-  # Lets each call end as if another of its tries had just got the next of these +answers+.
-  def with_other_answers(answers)
-    Call.define_singleton_method(:new) do |*arguments, **options|
-      super(*arguments, **options).tap { |call| call.define_singleton_method(:other_answers) { answers.pop(1) } }
-    end
-    yield
-  ensure
-    Call.singleton_class.remove_method(:new)
-  end
 
   # Takes all places, and returns who has them.
   def fill = Array.new(@admission.limit.size) { Object.new.tap { |member| assert @admission.acquires.enter(member) } }

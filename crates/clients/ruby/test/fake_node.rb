@@ -43,6 +43,8 @@ class FakeNode
 
   def self.error(status, code, **fields) = response(status, { error: { code:, message: code, **fields } })
 
+  def self.held(**fields) = error(409, 'held', name: 'x', holders: [], holder_count: 0, permits_taken: 0, **fields)
+
   private
 
   def accept
@@ -103,7 +105,7 @@ class FakeNode
     renewed = lock[:request_id] != fields[:request_id]
     return ok({ **terms(lock), token: lock[:token], renewed: }) if !renewed || (lock[:owner] || 0) == fields[:owner]
 
-    fields[:wait_ms].to_i.positive? ? :silence : FakeNode.error(409, 'held', holders: [])
+    fields[:wait_ms].to_i.positive? ? :silence : FakeNode.held
   end
 
   def cancel(fields)

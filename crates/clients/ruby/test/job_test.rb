@@ -54,7 +54,7 @@ class JobTest < TestCase
   def test_refusals_have_warnings_too
     name = new_name
     %w[held already_done].each do |code|
-      @node.intercept { FakeNode.error(409, code, holders: [], warnings: [code]) }
+      @node.intercept { FakeNode.held(code:, warnings: [code]) }
       assert_raises(Lockstead::Held) { @client.lock(name, schedule: '@daily') }
     end
     eventually('two warnings') { @log.warnings.size == 2 }

@@ -17,7 +17,7 @@ class SelfWaitTest < TestCase
   # The acquires of +wait_in_vain+, known by their TTL, are refused at once. So the client asks several times.
   def setup
     super
-    @node.intercept { |_, fields| FakeNode.error(409, 'held', holders: []) if fields[:ttl_ms] == 7000 }
+    @node.intercept { |_, fields| FakeNode.held if fields[:ttl_ms] == 7000 }
   end
 
   def wait_in_vain(name = 'x', **options)

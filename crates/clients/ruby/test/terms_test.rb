@@ -5,7 +5,7 @@ require_relative 'test_case'
 # Shared locks, semaphores, and several locks at once.
 class TermsTest < TestCase
   def held(**details)
-    @node.intercept { FakeNode.error(409, 'held', **details) }
+    @node.intercept { FakeNode.held(**details) }
     assert_raises(Lockstead::Held) { @client.lock('x') }
   end
 
@@ -41,7 +41,7 @@ class TermsTest < TestCase
   end
 
   def test_a_wait_for_several_locks_asks_again_for_its_place
-    @node.intercept { |call| FakeNode.error(409, 'held', holders: []) if call == 'acquire' && @node.calls.one? }
+    @node.intercept { |call| FakeNode.held if call == 'acquire' && @node.calls.one? }
     @client.lock('x', also: 'y', wait: 600) { nil }
     first, second = @node.requests.map(&:last)
     assert_equal [first[:request_id], 5000], second.values_at(:request_id, :wait_ms)
@@ -55,9 +55,10 @@ class TermsTest < TestCase
     assert_equal ["g\npu", 400, 800, nil], [error.name, error.holder_count, error.permits_taken, error.expires_in]
   end
 
-  def test_held_reads_the_response_of_an_older_node
-    error = held(holders: [holder('a', nil).compact])
-    assert_equal 'the lock is held by "a" since noon', error.message
-    assert_equal [nil, 1, 1, 5], [error.name, error.holder_count, error.permits_taken, error.expires_in]
+  def test_a_held_that_lacks_a_field_is_no_answer
+    %i[name holders holder_count permits_taken].each do |field|
+      @node.intercept { |call| FakeNode.held(field => nil) if call == 'acquire' }
+      assert_raises(Lockstead::Unavailable) { Lockstead::Client.new(@node.url, timeout: 0).acquire('x') }
+    end
   end
 end

@@ -54,7 +54,7 @@ class WatchTest < TestCase
     assert_raises(ArgumentError) { @client.watch_prefix('', renewals: 'yes') }
     serve(FakeNode.error(404, 'not_found'), closing(STATE), FakeNode.error(403, 'forbidden'),
           FakeNode.response(200, ''))
-    assert_match(/too old/, assert_raises(Lockstead::Refused) { @client.watch('x').first }.message)
+    assert_equal 'not_found', assert_raises(Lockstead::Refused) { @client.watch('x').first }.code
     assert_equal 'forbidden', assert_raises(Lockstead::Refused) { @client.watch('x').to_a }.code
     hasty = Lockstead::Client.new(@node.url, timeout: 0)
     assert_match(/not an event stream/, assert_raises(Lockstead::Unavailable) { hasty.watch('x').first }.message)

@@ -158,15 +158,13 @@ module Lockstead
     def ask_until_granted(queued)
       begin_request_id
       tries_first = @ticket.busy?
-      while (answer = ask(plan = WaitPlan.new(queued, polls: @cluster.takes_polls?, tries_first:, busy: @ticket.busy?)))
+      while (answer = ask(plan = WaitPlan.new(queued, tries_first:, busy: @ticket.busy?)))
         continued = plan.continued?(answer.sent)
         @leftovers.has_place = continued && answer.code == 'held' if DECIDED.include?(answer.code)
         JobWarnings.pass_on(@cluster.log, @terms.name, answer.warnings)
         raise already_done(answer) if answer.code == 'already_done'
 
-        if continued && answer.refuses_poll?
-          @cluster.note_refused_poll
-        elsif answer.refuses_zone_rule? && @fields.key?(:zone_rule)
+        if answer.refuses_zone_rule? && @fields.key?(:zone_rule)
           @fields = @fields.except(:zone_rule)
         elsif answer.code == 'held' && (continued || Lockstead.now < queued.end)
           @bell.wait_until(answer.sent + ASK_INTERVAL) until tries_first || Lockstead.now >= answer.sent + ASK_INTERVAL
@@ -176,7 +174,7 @@ module Lockstead
         elsif answer.deadline > Lockstead.now
           return @grant = answer
         else
-          discard_expired(answer)
+          discard_expired
         end
       end
     ensure
@@ -216,9 +214,9 @@ module Lockstead
       answer.already_done(@terms.name)
     end
 
-    # The cluster may count this grant for longer than we may. It would be in the way of the next request.
-    def discard_expired(grant)
-      @leftovers.cancel_all(@fields, grant)
+    # The cluster may count an expired grant for longer than we may. It would be in the way of the next request.
+    def discard_expired
+      @leftovers.cancel_all(@fields, granted: true)
       begin_request_id
       raise Unavailable, 'the lock had expired when the answer came: use a longer TTL' if Lockstead.now > @give_up
     end
@@ -230,7 +228,7 @@ module Lockstead
       elsif @lease
         @lease.withdraw
       elsif @grant && !@terms.owner
-        @leftovers.cancel_all(@fields, @grant)
+        @leftovers.cancel_all(@fields, granted: true)
       end
     end
   end

@@ -48,11 +48,6 @@ module Lockstead
       value
     rescue Held => e
       e.exception("no lock of the pool is free; #{e.message}")
-    rescue Refused => e
-      return e unless code == 'invalid_field' && body[:error][:field] == 'any_of'
-
-      e.exception("#{e.message}: this node is too old for pools. Upgrade all nodes, then run " \
-                  '`lockstead upgrade finish`')
     end
 
     # The error for the job +name+, if this is +already_done+.
@@ -66,11 +61,8 @@ module Lockstead
     # The cluster's remarks on the schedule or zone of a job.
     def warnings = Array((code ? body[:error] : body)[:warnings]).grep(String)
 
-    # Whether the node is too old for +zone_rule+, or can't parse it.
+    # Whether the node can't parse the host's +zone_rule+.
     def refuses_zone_rule? = code == 'invalid_field' && body[:error][:field] == 'zone_rule'
-
-    # Whether the cluster may be too old for +continued+, if the request had that field.
-    def refuses_poll? = code == 'needs_upgrade' || body.dig(:error, :field) == 'continued'
 
     # A field of the grant or the error as a Time; nil if it is missing.
     def time(field)
@@ -86,7 +78,7 @@ module Lockstead
     def paused = body[:error][:paused].then { _1[:reason].to_s if _1.is_a?(Hash) }
 
     def held(message)
-      details = body[:error].slice(:name, :holders, :holder_count, :permits_taken).compact
+      details = body[:error].slice(:name, :holders, :holder_count, :permits_taken)
       details.update(period: time(:period), holder_period: time(:holder_period))
       Held.new(HeldMessage.of(details, message), **details, paused:)
     end

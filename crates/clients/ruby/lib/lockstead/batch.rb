@@ -83,7 +83,7 @@ module Lockstead
 
       @failed = true
       @node.pause_batches unless node_down?(outcome)
-      # An older node refuses a batch. If the refusal has another reason, the single calls meet it too.
+      # A proxy may refuse only batches. If the refusal has another reason, the single calls meet it too.
       note(outcome.is_a?(Trouble) ? outcome.message : outcome.code) unless @try.response&.client_error?
       hand_back
     end

@@ -13,7 +13,7 @@ module Lockstead
     # In seconds. It is far above the usual TTL, because no lock expires during an outage.
     AGE_MAX = 3600
 
-    Chore = Struct.new(:request, :since, :on_refusal)
+    Chore = Struct.new(:request, :since)
 
     def initialize(cluster)
       @cluster = cluster
@@ -23,13 +23,12 @@ module Lockstead
       @pid = Process.pid
     end
 
-    # The block runs if a node refuses the request.
-    def add(request, &on_refusal)
+    def add(request)
       @mutex.synchronize do
         # A forked child does none of its parent's chores.
         @queue.clear if @pid != Process.pid
         @pid = Process.pid
-        @queue << Chore.new(request, Lockstead.now, on_refusal) if @queue.size < QUEUE_MAX
+        @queue << Chore.new(request, Lockstead.now) if @queue.size < QUEUE_MAX
         @threads.select!(&:alive?)
         @threads.push(*Background.thread { Background.interruptible { work } }) if @threads.size < THREADS_MAX
       end
@@ -56,8 +55,7 @@ module Lockstead
     end
 
     def perform(chore)
-      answer = @cluster.call(chore.request, give_up: Lockstead.now + TURN, persistent: true)
-      chore.on_refusal&.call if answer.code
+      @cluster.call(chore.request, give_up: Lockstead.now + TURN, persistent: true)
     rescue Unavailable
       @mutex.synchronize { @queue << chore }
     end

@@ -8,8 +8,6 @@ module Lockstead
   class Cluster # :nodoc:
     # The shortest time between two checks of the hint, in seconds.
     HINT_CHECK_INTERVAL = 0.5
-    # For how many seconds a cluster that has refused a poll counts as older. It may be upgraded.
-    OLDER_FOR = 60
     # How often a client that sends requests looks up all its endpoints, in seconds.
     REFRESH_EVERY = 30
     # It waits for this long first, so that the look-up of an endpoint that a short script never needs can't delay its
@@ -25,7 +23,7 @@ module Lockstead
       @log = log
       @admission = Admission.new
       @chores = Chores.new(self)
-      @refused_poll_at = @refreshed_at = @borrowed_at = -Float::INFINITY
+      @refreshed_at = @borrowed_at = -Float::INFINITY
       @mutex = Mutex.new
       @id = @named = @leader = @hint = @hint_check = nil
     end
@@ -33,13 +31,8 @@ module Lockstead
     # Asks until a node decides, and returns the Answer. Only for background threads.
     def call(request, bell = Bell.new, **terms) = Call.new(self, request, bell, **terms).run
 
-    # As +call+, for a release or a clean-up. It queues while many of those are under way, and that time counts towards
-    # the timeout.
+    # As +call+, for a release. It queues while many of those are under way, and that time counts towards the timeout.
     def call_in_turn(request) = admission.release(Lockstead.now + timeout) { |give_up| call(request, give_up:) }
-
-    # Whether it keeps a waiter's place between two short requests.
-    def takes_polls? = Lockstead.now - @refused_poll_at >= OLDER_FOR
-    def note_refused_poll = @refused_poll_at = Lockstead.now
 
     def given?(node) = endpoints.include?(node)
 

@@ -4,11 +4,10 @@ module Lockstead
   # The message of Held: one line that says which lock is in the way, who has it, and since when or until when.
   module HeldMessage # :nodoc:
     class << self
-      # +fallback+ is for a lock that nobody holds. +error+ is the node's, and may lack all but +holders+.
+      # +fallback+ is for a lock that nobody holds. +error+ is the node's.
       def of(error, fallback)
         text = error[:holders].empty? ? fallback : holders_in_words(error)
-        text = "\"#{error[:name]}\": #{text}" if error[:name]
-        printable("#{text}#{earlier_run(*error.values_at(:period, :holder_period))}")
+        printable("\"#{error[:name]}\": #{text}#{earlier_run(*error.values_at(:period, :holder_period))}")
       end
 
       # The message of AlreadyDone. +run+ is the last success.
@@ -32,7 +31,7 @@ module Lockstead
 
       def holders_in_words(error)
         oldest = error[:holders].first
-        count = error[:holder_count] || error[:holders].size
+        count = error[:holder_count]
         return "the lock has #{count} holders#{permits(error)}; the oldest is #{since(oldest)}" if count > 1
         return "the lock was lost by #{who(oldest)}; free in #{free_in(oldest)}" if oldest[:cooldown]
         return "the work was done by #{who(oldest)}; free in #{free_in(oldest)}" if oldest[:done]

@@ -4,17 +4,16 @@ module Lockstead
   # One call of the API: what is sent, and which fields its response must have.
   class Request # :nodoc:
     ACQUIRE = '/v1/locks/acquire'
-    # A lock can't be held for less.
-    TTL_MS_MIN = 100
 
     # Shapes of responses. Each checks the fields that the client or its caller reads.
     HOLDERS = lambda do |list|
       list.is_a?(Array) && list.all? { _1 in { fence: Integer, expires_in_ms: Integer } } &&
         list.all? { _1[:metadata] in Hash | nil }
     end
+    # A restored cluster also says +held+ for a while, but nobody holds the lock.
     HELD = lambda do |error|
-      error.values_at(:holders, :name, :holder_count, :permits_taken) in
-        [HOLDERS, String | nil, Integer | nil, Integer | nil]
+      error in { name: String, holders: HOLDERS, holder_count: Integer, permits_taken: Integer } |
+               { code: 'held', hold_off_ms: Integer }
     end
     RENEWED = ->(body) { body in { ttl_ms: Integer, expires_in_ms: Integer } }
     GRANTED = lambda do |body|
@@ -32,8 +31,6 @@ module Lockstead
     class << self
       # +plan+ is a WaitPlan, and +holds+ comes from CallerHolds. The block gives the fields anew for each try.
       def acquire(plan, holds, &fields) = new(ACQUIRE, GRANTED, fields, plan, holds)
-      # If there was no grant, this takes the lock, so it asks for as little as it can.
-      def find_grant(fields) = new(ACQUIRE, GRANTED, { **fields.except(:delay_ms), ttl_ms: TTL_MS_MIN })
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
       def release(name, token, result: nil) = new('/v1/locks/release', NAMED, { name:, token:, result: }.compact)
       def break_lock(fields) = new('/v1/admin/locks/break', BROKEN, fields)

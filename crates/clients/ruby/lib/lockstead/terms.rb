@@ -51,7 +51,7 @@ module Lockstead
       pool? ? limit * names.size : limit
     end
 
-    # The fields of the request. Unused ones are left out, because older nodes refuse them.
+    # The fields of the request, without unused ones.
     def fields
       locks = names.size == 1 ? { name: } : { names: }
       locks = { any_of: names } if pool?

@@ -10,7 +10,6 @@ module Lockstead
   # +:local+:: this process lacks file descriptors, which says nothing about the node
   # +:stranger+:: something other than a node answered
   # +:misconfigured+:: the scheme is wrong, or the certificate is not trusted
-  # +:too_old+:: the node has no watch
   # +:old_key+:: the key of a watch was refused, and there is a newer one
   # +:failed+:: anything else
   class Trouble < StandardError # :nodoc:

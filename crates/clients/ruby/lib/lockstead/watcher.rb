@@ -12,8 +12,8 @@ module Lockstead
     PAUSE_MAX = 1
     # A stream that lasts so many seconds ends an outage. A shorter one may be from a node that closes at once.
     STABLE = 1
-    # With these statuses every node would refuse the watch.
-    REFUSALS = %w[400 401 403].freeze
+    # With these statuses the request is wrong, so to repeat it won't help.
+    REFUSALS = %w[400 401 403 404].freeze
 
     def initialize(cluster, query, after)
       @cluster = cluster
@@ -92,7 +92,6 @@ module Lockstead
     # Raises the error that the response stands for, unless another node or another key may do better.
     def refusal(head, key)
       answer = Answer.new(Response.new(head).decision(->(_) { false }))
-      return Trouble.new('it is too old for watch', :too_old) if answer.code == 'not_found'
       if Call::KEY_REFUSED.include?(answer.code) && @cluster.credentials.replace_key(@refused_keys << key)
         return Trouble.new('it refused the old key', :old_key)
       end
@@ -106,18 +105,16 @@ module Lockstead
       return if trouble.kind == :old_key
 
       @troubles[node] = trouble
-      raise Refused.new('the nodes are too old for watch: upgrade them', code: 'not_found') if everywhere?(:too_old)
-
       if @opened
         @cluster.log.warn("a watch was interrupted and is tried again: #{node.url}: #{trouble.message}") unless @warned
         @warned = true
         @outage.ended(node, trouble, &)
-      elsif Lockstead.now >= @give_up || everywhere?(:misconfigured)
+      elsif Lockstead.now >= @give_up || misconfigured?
         raise Unavailable, "no node could serve the request: #{Trouble.list(@troubles)}"
       end
     end
 
-    def everywhere?(kind) = @cluster.endpoints.all? { |node| @troubles[node]&.kind == kind }
+    def misconfigured? = @cluster.endpoints.all? { |node| @troubles[node]&.kind == :misconfigured }
   end
   private_constant :Watcher
 end
