@@ -104,14 +104,12 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 		body.RequestID = hex.EncodeToString(id[:])
 		t := c.tries(body.request(), b)
 		// The grant of an owner is never cancelled, so only closing its own connection withdraws the request.
-		// An older node would refuse a whole batch for one zone rule.
-		t.mayCombine, t.onAcquire = body.Owner == nil && !hasZoneRule(t.body), onAcquire
+		t.mayCombine, t.onAcquire = body.Owner == nil, onAcquire
 		t.onAnswer, t.onTrouble = ticket.noteAnswer, c.admission.noteTrouble
 		// A free lock then needs no connection of its own, and its acquire keeps its place until the answer.
 		t.triesFirst = ticket.isBusy
 		t.isInCrowd = ticket.isBusy
 		won, err := t.run(ctx)
-		var late *try
 		if err == nil {
 			granted := won.answer.(grant)
 			if granted.Warnings != nil {
@@ -126,7 +124,6 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 				left.cleanUp(min(c.nodes.cleanUpTime(), (deadline-now())/8)) // Nobody renews the lock meanwhile.
 				return &granted, deadline, nil
 			}
-			late = won // The cluster may count this grant for longer than we may.
 		}
 		if held := new(Error); errors.As(err, &held) && held.Kind == ErrHeld {
 			held.describeHeld(body.Name)
@@ -139,7 +136,8 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 		if body.AnyOf != nil {
 			describePool(err)
 		}
-		left := &leftovers{tries: t, body: body, late: late, searches: err != nil && !errors.Is(err, ErrUnavailable)}
+		// A grant that came too late is cancelled, since the cluster may count it for longer than we may.
+		left := &leftovers{tries: t, body: body, hasUnusedGrant: err == nil}
 		left.cleanUp(c.nodes.cleanUpTime())
 		if err == nil {
 			if now() < b.end() {

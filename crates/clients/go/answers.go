@@ -89,7 +89,10 @@ func (b broken) isWhole() bool { return isLength(b.FreeIn) }
 type found LockState
 
 func (f found) isWhole() bool {
-	return f.Name != "" && f.Holders != nil && !slices.ContainsFunc(f.Holders, func(h HolderState) bool { return h.Fence == 0 })
+	if f.Name == "" || f.Holders == nil || f.HolderCount < len(f.Holders) {
+		return false
+	}
+	return !slices.ContainsFunc(f.Holders, func(h HolderState) bool { return h.Fence == 0 || h.Permits == 0 })
 }
 
 // page is the answer to a list.
@@ -130,7 +133,7 @@ func decodeError(status int, text []byte) *Error {
 	if status < 400 || json.Unmarshal(text, &body) != nil || body.Error.Code == "" {
 		return nil
 	}
-	refused := &Error{Kind: ErrRefused, Code: body.Error.Code, Holders: body.Error.info().Holders, allowed: body.Error.Allowed}
+	refused := &Error{Kind: ErrRefused, Code: body.Error.Code, allowed: body.Error.Allowed}
 	refused.Message = unprintable.ReplaceAllString(body.Error.Message, "?")
 	refused.field, refused.warnings = body.Error.Field, body.Error.Warnings
 	switch {

@@ -14,7 +14,7 @@ const (
 	batchOperationsMax = 256
 	batchBytesMax      = 60_000
 	// batchPause is how long an address gets no batches after one has failed as a single call might not have. It may be
-	// an older node, or a proxy that breaks only batches.
+	// a proxy that breaks only batches.
 	batchPause = 10 * time.Second
 )
 

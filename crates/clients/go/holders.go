@@ -6,15 +6,6 @@ import (
 	"time"
 )
 
-// LockInfo says who has a lock and who waits for it.
-//
-// Deprecated: Use [LockState], which also has the terms and the number of the holders.
-type LockInfo struct {
-	Name    string   `json:"name"`
-	Holders []Holder `json:"holders"`
-	Waiters []Waiter `json:"waiters,omitempty"` // the first 100 in their order; List doesn't fill it
-}
-
 // Holder is who has a lock.
 type Holder struct {
 	Fence       uint64            `json:"fence"`
@@ -96,53 +87,14 @@ type WaiterState struct {
 	_ extensible
 }
 
-// info returns the state without the terms.
-func (s LockState) info() LockInfo {
-	return LockInfo{
-		Name:    s.Name,
-		Holders: convert(s.Holders, func(h HolderState) Holder { return h.Holder }),
-		Waiters: convert(s.Waiters, func(w WaiterState) Waiter { return w.Waiter }),
-	}
-}
-
-// convert maps a slice. It returns nil only for nil.
-func convert[From, To any](all []From, one func(From) To) []To {
-	if all == nil {
-		return nil
-	}
-	converted := make([]To, len(all))
-	for i := range all {
-		converted[i] = one(all[i])
-	}
-	return converted
-}
-
-// complete fills in what an older node leaves out. It shows all holders, and all its locks are exclusive and single.
-func (s LockState) complete() LockState {
-	s.HolderCount = cmp.Or(s.HolderCount, len(s.Holders))
-	s.PermitsTaken = cmp.Or(s.PermitsTaken, len(s.Holders))
-	for i := range s.Holders {
-		if h := &s.Holders[i]; h.Permits == 0 {
-			h.Names, h.Permits, h.Limit = []string{s.Name}, 1, 1
-		}
-	}
-	for i := range s.Waiters {
-		if w := &s.Waiters[i]; w.Permits == 0 {
-			w.Mode, w.Names, w.Permits, w.Limit = "exclusive", []string{s.Name}, 1, 1
-		}
-	}
-	return s
-}
-
-// describeHeld completes an ErrHeld, and puts the lock and its holders into the message. An older node doesn't name the
-// lock: then it is the one that was asked for.
+// describeHeld completes an ErrHeld, and puts the lock and its holders into the message. The code already_done comes
+// without a name: then the lock is the one that was asked for.
 func (e *Error) describeHeld(asked string) {
 	e.Lock.Name = cmp.Or(e.Lock.Name, asked)
-	e.Lock = e.Lock.complete()
-	for _, holder := range e.Holders {
+	for _, holder := range e.Lock.Holders {
 		e.ExpiresIn = max(e.ExpiresIn, holder.expiresIn())
 	}
-	if len(e.Holders) > 0 {
+	if len(e.Lock.Holders) > 0 {
 		e.Message = e.Lock.inWords()
 	}
 	e.Message = fmt.Sprintf("%q: %s", e.Lock.Name, e.Message)
@@ -151,7 +103,7 @@ func (e *Error) describeHeld(asked string) {
 // inWords says in one line who has a lock. It needs at least one holder.
 func (s LockState) inWords() string {
 	oldest := s.Holders[0]
-	if s.HolderCount == 1 {
+	if s.HolderCount <= 1 {
 		return oldest.inWords()
 	}
 	limit, permits := 0, ""

@@ -61,8 +61,6 @@ func (c *Client) GetJob(ctx context.Context, name string) (*Job, error) {
 //
 // The schedule and the zone are as in [Terms]. The job is overdue if a period has not succeeded within overdueAfter; 0
 // means the default of the nodes.
-//
-// A cluster that is too old for it gives [ErrRefused] with the Code "not_found" or "needs_upgrade". Jobs still run there.
 func (c *Client) DeclareJob(ctx context.Context, name, schedule, zone string, overdueAfter time.Duration) (time.Time, error) {
 	if schedule == "" {
 		return time.Time{}, argumentError("the schedule is empty")

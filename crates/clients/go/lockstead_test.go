@@ -1,7 +1,6 @@
 package lockstead
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -107,45 +106,12 @@ func TestLongWaitIsSeveralRequests(t *testing.T) {
 	})
 	_, err := client.Acquire(t.Context(), "a", 0, pollMax+500*time.Millisecond)
 	var e *Error
-	if !errors.As(err, &e) || e.Kind != ErrHeld || e.Holders[0].Fence != 7 || e.ExpiresIn != 1500*time.Millisecond {
+	if !errors.As(err, &e) || e.Kind != ErrHeld || e.Lock.Holders[0].Fence != 7 || e.ExpiresIn != 1500*time.Millisecond {
 		t.Error(err)
 	}
 	first, second := (<-requests).body, (<-requests).body
 	if first.RequestID != second.RequestID || second.Queued < 600 {
 		t.Errorf("%+v, then %+v", first, second)
-	}
-}
-
-func TestOlderClusterGetsACancelledAcquireBackUnlessItHasAnOwner(t *testing.T) {
-	client, requests := oneNode(t, func(r asked) (int, string) {
-		if r.path == cancelPath {
-			return http.StatusNotFound, `{"error":{"code":"not_found","message":"no"}}`
-		}
-		if r.body.Wait > 0 {
-			return 0, ""
-		}
-		return http.StatusOK, granted(30_000)
-	})
-	cancelled := func(options Options) asked {
-		ctx, cancel := context.WithCancel(t.Context())
-		waiting := make(chan asked, 1)
-		go func() {
-			waiting <- <-requests
-			cancel()
-		}()
-		if _, err := client.Lock(ctx, "a", options); !errors.Is(err, context.Canceled) {
-			t.Error(err)
-		}
-		first := <-waiting
-		if next := <-requests; next.path != cancelPath {
-			t.Errorf("%+v, then %+v", first, next)
-		}
-		return first
-	}
-	cancelled(Options{Wait: Forever, Owner: "o"})
-	first, second, third := cancelled(Options{Wait: Forever}), <-requests, <-requests
-	if first.body.Owner != nil || second.body.RequestID != first.body.RequestID || third.path != "/v1/locks/release" {
-		t.Errorf("%+v, then %+v, then %+v", first, second, third)
 	}
 }
 

@@ -98,11 +98,7 @@ func decodeGrantFrom(pool []string) func([]byte) answer {
 
 // describePool adds to the message of a refusal what it means for a pool.
 func describePool(err error) {
-	switch refused := new(Error); {
-	case !errors.As(err, &refused):
-	case refused.Kind == ErrHeld:
+	if refused := new(Error); errors.As(err, &refused) && refused.Kind == ErrHeld {
 		refused.Message = "no lock of the pool is free; " + refused.Message
-	case refused.Code == "invalid_field" && refused.field == "any_of":
-		refused.Message += ": this node is too old for pools. Upgrade all nodes, then run `lockstead upgrade finish`"
 	}
 }

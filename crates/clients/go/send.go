@@ -97,6 +97,18 @@ func (c *Client) send(ctx context.Context, x *exchange) {
 	}
 }
 
+// isAlive says whether any HTTP response comes from a node in time.
+func (c *Client) isAlive(ctx context.Context, n *node, within time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for {
+		probe := exchange{request: greeting, node: n, key: c.keys.get()}
+		if c.send(ctx, &probe); !probe.isStale {
+			return probe.status != 0
+		}
+	}
+}
+
 // roundTrip returns a response with its whole body. It follows no redirect.
 func (c *Client) roundTrip(ctx context.Context, x *exchange) (*http.Response, []byte, error) {
 	method, content, text, members := http.MethodGet, []byte(nil), new(bytes.Buffer), []*try(nil)

@@ -277,7 +277,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 	switch {
 	case x.wait > 0:
 		patience := min(n.answerTime()<<min(t.abandoned[n], 3), grace)
-		if x.wait <= pollMax && x.started+x.wait+patience >= t.end() { // No other try could follow.
+		if x.started+x.wait+patience >= t.end() { // No other try could follow.
 			patience = grace
 		}
 		go func() {
@@ -354,13 +354,8 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		} else if mayGoOn {
 			t.begin(ctx, x.node, x.isGreeting())
 		}
-	case x.isRefusedAsPoll():
-		t.client.refusedPollAt.Store(int64(now()))
-		if mayGoOn {
-			t.begin(ctx, x.node, false)
-		}
 	case x.err.field == "zone_rule" && hasZoneRule(x.body):
-		// The node is older, or can't parse the rule. The request keeps its id, since another copy may have got the lock.
+		// The node can't parse the rule. The request keeps its id, since another copy may have got the lock.
 		t.body = withoutZoneRule(t.body)
 		if mayGoOn {
 			t.begin(ctx, x.node, false)
@@ -449,7 +444,7 @@ func (t *tries) remove(x *try) {
 	t.open = slices.DeleteFunc(t.open, func(open *try) bool { return open == x })
 	t.unsure = t.unsure || !x.isGreeting() && x.err != nil && x.err.unsure
 	if !x.isGreeting() && (x.err == nil || x.err.Kind == ErrHeld) {
-		t.hasPlace = x.isContinued && x.err != nil && x.err.Code == "held"
+		t.hasPlace = x.hasMoreWait && x.err != nil && x.err.Code == "held"
 	}
 }
 

@@ -16,8 +16,7 @@ type try struct {
 	isRepeated  bool // It replaces a try on a stale connection.
 	isClosed    bool
 	isBorrowing bool            // See mayBorrow.
-	hasMoreWait bool            // The caller waits for longer than this request.
-	isContinued bool            // It says so to the node.
+	hasMoreWait bool            // The caller waits for longer than this request, which says so to the node.
 	lane        *lane           // that counts it until it is received, or nil
 	caller      context.Context // only for its values: an acquire may want its answer after the caller has left
 	ended       chan<- *try

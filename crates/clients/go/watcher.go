@@ -157,7 +157,7 @@ func (w *watcher) noteTrouble(n *node, trouble *Error) error {
 	w.client.logger.Debug("a try has decided nothing", "node", n.address, "path", watchPath, "trouble", trouble.Message)
 	switch {
 	case w.allEndpoints(func(e *Error) bool { return e.Code == "not_found" }):
-		return &Error{Kind: ErrRefused, Code: "not_found", Message: "the nodes are too old for watch: upgrade them"}
+		return &Error{Kind: ErrRefused, Code: "not_found", Message: "no node knows the path of the watch: check the paths of the endpoints"}
 	case !w.hasOpened && (now() >= w.budget.end() || w.allEndpoints(func(e *Error) bool { return e.misconfigured })):
 		return &Error{Kind: ErrUnavailable, Message: "no node could open the watch: " + w.report()}
 	case w.hasOpened && !w.hasWarned:

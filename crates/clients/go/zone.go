@@ -57,7 +57,7 @@ func hostZone() zone {
 	}
 	guess := zone{name: guessZoneName(), rule: readZoneRule()}
 	if guess.rule == "UTC0" && (guess.name == "UTC" || guess.name == "Etc/UTC") {
-		guess.rule = "" // There is nothing to check, and an older node would refuse the field.
+		guess.rule = "" // There is nothing to check.
 	}
 	return guess
 }

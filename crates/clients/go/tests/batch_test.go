@@ -42,7 +42,7 @@ func writeAnswers(w http.ResponseWriter, answers []string) {
 	io.WriteString(w, `{"answers":[`+strings.Join(answers, ",")+`]}`)
 }
 
-// answerAny responds as a node does that knows batches.
+// answerAny responds as a node does, to batches too.
 func (c *cluster) answerAny(w http.ResponseWriter, r call) {
 	if r.Op == "batch" {
 		writeAnswers(w, c.decideAll(r))
@@ -135,13 +135,13 @@ func TestLateBatchLeavesNoLockOfACancelledCaller(t *testing.T) {
 	if one.cancel(); !errors.Is(one.wait().err, context.Canceled) {
 		t.Fatal(one.err)
 	}
-	eventually(t, "the caller has withdrawn", func() bool { return c.table.count("release") > 0 })
+	eventually(t, "the caller has withdrawn", func() bool { return c.table.count("cancel") > 0 })
 	c.answer()
-	eventually(t, "the late grant is released", func() bool { return c.table.grant(name).fence == 0 })
+	eventually(t, "the lock is free", func() bool { return c.table.grant(name).fence == 0 })
 	c.checkHolds(t, 1)
 }
 
-func TestLateBatchReleasesOnlyAGrantThatIsNotTheCallers(t *testing.T) {
+func TestLateBatchLeavesOnlyTheGrantsOfItsCallers(t *testing.T) {
 	t.Parallel()
 	c := newCrowd(t)
 	c.checkHolds(t, 0) // by the second try
@@ -150,7 +150,7 @@ func TestLateBatchReleasesOnlyAGrantThatIsNotTheCallers(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.answer()
-	eventually(t, "the second grant is released", func() bool { return c.table.grant(name).fence == 0 })
+	eventually(t, "the lock is free", func() bool { return c.table.grant(name).fence == 0 })
 	take(t, c.client, "a later request", lockstead.Options{}).Release()
 	c.checkHolds(t, 0)
 }

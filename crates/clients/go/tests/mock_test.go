@@ -26,6 +26,7 @@ type call struct {
 	TTL         int64  `json:"ttl_ms"`
 	Wait        int64  `json:"wait_ms"`
 	RequestID   string `json:"request_id"`
+	ExceptFence int    `json:"except_fence"`
 	Done        bool
 	Result      string
 	Operations  []map[string]call // of a batch
@@ -34,12 +35,13 @@ type call struct {
 	ctx    context.Context
 }
 
-// cluster is a lock table without expiry or cancels. Nobody waits for a lock, and of several names only the first counts.
+// cluster is a lock table without expiry. Nobody waits for a lock, and of several names only the first counts.
 type cluster struct {
-	mu     sync.Mutex
-	fence  int
-	grants map[string]*grant
-	calls  []call
+	mu        sync.Mutex
+	fence     int
+	grants    map[string]*grant
+	cancelled map[string]bool // request ids
+	calls     []call
 }
 
 type grant struct {
@@ -69,7 +71,15 @@ func (c *cluster) decide(r call) (status int, body string) {
 	switch {
 	case r.Op == "livez":
 		return 200, `{"status":"live"}`
-	case r.Op == "batch" || r.Op == "cancel":
+	case r.Op == "cancel":
+		c.cancelled[r.RequestID] = true
+		if g != nil && g.requestID == r.RequestID && g.owner == "" && g.fence != r.ExceptFence {
+			delete(c.grants, r.Name)
+		}
+		return 200, `{}`
+	case r.Op == "acquire" && c.cancelled[r.RequestID]:
+		return 409, `{"error":{"code":"cancelled","message":"no"}}`
+	case r.Op == "batch":
 		return 404, `{"error":{"code":"not_found","message":"no"}}`
 	case r.TTL > ttlMaxMS:
 		return 400, `{"error":{"code":"invalid_ttl","message":"no","allowed":"an integer from 100 to 86400000, or 0"}}`
@@ -112,7 +122,7 @@ func (c *cluster) count(op string) (count int) {
 	return count
 }
 
-// answer responds as a node does that knows no batches.
+// answer responds as a node does, but refuses batches, as a proxy may.
 func (c *cluster) answer(w http.ResponseWriter, r call) {
 	status, body := c.decide(r)
 	w.Header().Set("Lockstead-Cluster", "ours")
@@ -120,7 +130,9 @@ func (c *cluster) answer(w http.ResponseWriter, r call) {
 	io.WriteString(w, body)
 }
 
-func newCluster() *cluster { return &cluster{grants: map[string]*grant{}} }
+func newCluster() *cluster {
+	return &cluster{grants: map[string]*grant{}, cancelled: map[string]bool{}}
+}
 
 // mock is an address on this machine whose responses come from the test.
 type mock struct {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -70,7 +69,7 @@ func TestSharedLockIsNotKept(t *testing.T) {
 func TestHeldNamesTheLockAndItsOldestHolder(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"name":"b\n","holders":[]`: `"b\n": others wait`,
-		`"holders":[{"fence":1,"owner":"old","acquired_at":"2026-01-02T03:04:05Z"}]`:                                              `"a": the lock is held by "old" since 2026-01-02T03:04:05Z`,
+		`"name":"a","holder_count":1,"holders":[{"fence":1,"owner":"old","acquired_at":"2026-01-02T03:04:05Z"}]`:                  `"a": the lock is held by "old" since 2026-01-02T03:04:05Z`,
 		`"name":"b","holder_count":150,"permits_taken":150,"holders":[{"owner":"old","permits":1,"limit":null}]`:                  `"b": the lock has 150 holders; the oldest is "old"`,
 		`"name":"b","holder_count":2,"permits_taken":3,"holders":[{"owner":"old","permits":2,"limit":8},{"permits":1,"limit":4}]`: `"b": the lock has 2 holders (3 of 4 permits); the oldest is "old"`,
 	} {
@@ -82,13 +81,15 @@ func TestHeldNamesTheLockAndItsOldestHolder(t *testing.T) {
 	}
 }
 
-func TestLocksOfAnOlderNodeAreExclusive(t *testing.T) {
-	client := answering(t, 200, `{"name":"a","holders":[{"fence":1}],"waiters":[{}]}`)
-	state, err := client.GetState(t.Context(), "a")
-	want := lockstead.LockState{Name: "a", HolderCount: 1, PermitsTaken: 1}
-	want.Holders = []lockstead.HolderState{{Holder: lockstead.Holder{Fence: 1}, Names: []string{"a"}, Permits: 1, Limit: 1}}
-	want.Waiters = []lockstead.WaiterState{{Mode: "exclusive", Names: []string{"a"}, Permits: 1, Limit: 1}}
-	if err != nil || !reflect.DeepEqual(state, want) {
-		t.Errorf("got %+v, %v", state, err)
+func TestLockWithoutItsCountOrTermsDecidesNothing(t *testing.T) {
+	for _, body := range []string{
+		`{"name":"a","holders":[{"fence":1,"permits":1}]}`,
+		`{"name":"a","holder_count":1,"holders":[{"fence":1}]}`,
+	} {
+		client := answering(t, 200, body)
+		client.Timeout = 0
+		if state, err := client.GetState(t.Context(), "a"); !errors.Is(err, lockstead.ErrUnavailable) {
+			t.Errorf("%s: got %+v, %v", body, state, err)
+		}
 	}
 }

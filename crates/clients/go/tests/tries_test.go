@@ -105,7 +105,7 @@ func TestLateCopyOfAnAcquireLeavesNoLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the late copy is released", func() bool { return table.count("release") >= 2 && table.grant("a").fence == 0 })
+	eventually(t, "the late copy leaves no lock", func() bool { return table.count("acquire") >= 2 && table.grant("a").fence == 0 })
 }
 
 func TestRefusalAfterALostGrantLeavesNoLock(t *testing.T) {

@@ -139,7 +139,7 @@ func TestAWatchSaysWhyItFails(t *testing.T) {
 		message  string
 	}{
 		{"", streams(emptyState), lockstead.ErrRefused, "the name is empty"},
-		{"a", refuses(404, "not_found"), lockstead.ErrRefused, "too old for watch"},
+		{"a", refuses(404, "not_found"), lockstead.ErrRefused, "check the paths of the endpoints"},
 		{"a", refuses(200, "page"), lockstead.ErrUnavailable, "not from a Lockstead node"},
 		{"a", endless, lockstead.ErrUnavailable, "longer than 128 MiB"},
 	} {
