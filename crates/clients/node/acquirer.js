@@ -231,7 +231,7 @@ class Acquirer {
       );
       if (!signal?.aborted && deadlineOf(reply) > now()) return reply;
       // A grant that is over already is no use, and is in the next one's way.
-      await leftovers.cancelAll(reply.answer);
+      await leftovers.cancelAll();
       signal?.throwIfAborted();
       if (timeLeft(time) <= 0) {
         const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
@@ -254,7 +254,6 @@ class Acquirer {
       body,
       queues: mayWait(options),
       ticket,
-      onStray: (answer) => leftovers.note(answer),
     });
     try {
       const reply = await call.reply;

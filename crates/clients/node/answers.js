@@ -61,7 +61,11 @@ const isString = (value) => typeof value === "string";
 /** @param {unknown} value */
 const areRecords = (value) => Array.isArray(value) && value.every(isRecord);
 /** @param {Json} lock */
-const isLock = (lock) => isString(lock.name) && areRecords(lock.holders);
+const isLock = ({ name, holders, holder_count }) =>
+  isString(name) &&
+  isInteger(holder_count) &&
+  areRecords(holders) &&
+  holders.every((/** @type {Json} */ holder) => isInteger(holder.permits));
 /** @param {Json} answer */
 const hasTimes = ({ ttl_ms, expires_in_ms, waited_ms = 0 }) =>
   [ttl_ms, expires_in_ms, waited_ms].every(isInteger) && ttl_ms > 0;
@@ -127,7 +131,7 @@ function judge(outcome, path, name) {
   const { status, headers } = outcome;
   const cluster = String(headers["lockstead-cluster"] ?? "") || undefined;
   const leader = headers["lockstead-leader"]?.toString();
-  // An older node refuses a batch, which is no fault of its address. If the
+  // A proxy may refuse only batches, which is no fault of its address. If the
   // refusal has another reason, the single calls meet it too.
   if (path === BATCH && status >= 400 && status < 500) {
     return { error: { code: "batch_refused", message: `HTTP ${status}` } };

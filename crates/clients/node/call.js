@@ -19,18 +19,12 @@ const {
   LIVEZ,
   namesOf,
 } = require("./answers.js");
-const {
-  clearTimeout,
-  performance,
-  setImmediate,
-  setTimeout,
-} = require("./builtins.js");
+const { clearTimeout, performance, setTimeout } = require("./builtins.js");
 const { afterReading, afterTurns, now } = require("./clock.js");
 const { SPARED_BY_ACQUIRES, SPARED_BY_WAITERS } = require("./descriptors.js");
 const { refusal, UnavailableError } = require("./errors.js");
 const { Exchange } = require("./exchange.js");
 const { harmless } = require("./log.js");
-const { watchPulse } = require("./pulse.js");
 const { addAbortAction, removeAbortAction } = require("./signals.js");
 
 /**
@@ -53,7 +47,6 @@ const { addAbortAction, removeAbortAction } = require("./signals.js");
  * @property {boolean} [persists] it goes on even if the endpoints look wrong
  * @property {boolean} [isBrisk] it sends more copies to a single endpoint, where
  *   any of them may lead to a dead host
- * @property {boolean} [isRecent] an older node answers `not_found` to its path
  * @property {boolean} [mustBeValid] a renewal that has run out is no answer
  * @property {Json} [done] the answer if another try has ended the lock
  * @property {boolean} [background] it doesn't keep the program running
@@ -66,7 +59,6 @@ const { addAbortAction, removeAbortAction } = require("./signals.js");
  * @property {(verdict: Verdict) => void} [onFailure] a try has decided nothing
  * @property {(attempt: Try) => void} [onSlow] a try is silent for longer than
  *   `patience`
- * @property {(answer: Json) => void} [onStray] a try is answered after the end
  *
  * @typedef {object} Try
  * @property {Address} address
@@ -90,9 +82,6 @@ const PAUSE_MIN = 50;
 const POLL_MAX = 5_000;
 // The same for a try that borrows a connection.
 const BRIEF_POLL = 5;
-// The same for a cluster that keeps no place after a poll. Proxies close
-// connections that are silent for a minute.
-const OLDER_WAIT_MAX = 50_000;
 const HELD_CODES = ["held", "done", "already_done"];
 const EXTRA_TRIES_MAX = 2;
 // How many more tries a brisk call may have open. Its pace halves after them, so
@@ -325,34 +314,23 @@ class Call {
   }
 
   /**
-   * What is asked of one cluster must not be asked of another one as well, so
-   * a client that has no id yet greets a node first. A greeting also shows
-   * whether a prefix is right, where `not_found` for the call itself would not.
-   *
    * @param {Address} address
+   * @param {boolean} isGreeting what is asked of one cluster must not be asked
+   *   of another one as well, so a client that has no id yet greets a node first
    */
-  #needsGreeting(address) {
-    if (!this.#cluster.id) return true;
-    return Boolean(this.#options.isRecent && address.prefix);
-  }
-
-  /** @param {Address} address */
-  #start(address, isGreeting = this.#needsGreeting(address)) {
+  #start(address, isGreeting = !this.#cluster.id) {
     const { query, background, isChore, holds } = this.#options;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
-    const { takesPolls } = this.#cluster;
     const isBorrowing = waitLeft > 0 && this.#mayBorrow();
-    const usual = takesPolls ? POLL_MAX : OLDER_WAIT_MAX;
-    const longest = isBorrowing ? BRIEF_POLL : usual;
+    const longest = isBorrowing ? BRIEF_POLL : POLL_MAX;
     const wait = this.#triesFirst ? 0 : Math.min(waitLeft, longest);
     const waitsOn = waitLeft > wait;
-    const continued = (takesPolls && waitsOn) || undefined;
     if (wait > 0) {
       for (const other of this.#open) this.#close(other);
       this.#options.ticket?.beginWait();
     }
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
-    const body = isGreeting ? undefined : this.#body(wait, continued);
+    const body = isGreeting ? undefined : this.#body(wait, waitsOn);
     const headers = this.#cluster.headers(this.#key);
     if (wait > 0 && holds) headers["lockstead-holds"] = holds;
     const sparedIfBusy =
@@ -382,7 +360,7 @@ class Call {
     this.#open.add(attempt);
     this.#askedThisRound.add(address);
     this.#cluster.addresses.asking(address);
-    if (wait > 0) this.#watchWait(attempt, headers);
+    if (wait > 0) this.#watchWait(attempt);
     else this.#watchAge(attempt);
     if (isChore) this.#watchConnecting(attempt);
     attempt.exchange.outcome
@@ -404,12 +382,12 @@ class Call {
 
   /**
    * @param {number} wait
-   * @param {true | undefined} continued an older node refuses even `false`
+   * @param {boolean} waitsOn
    */
-  #body(wait, continued) {
+  #body(wait, waitsOn) {
     const { body, queues } = this.#options;
     if (!queues) return body;
-    return { ...body, wait_ms: wait, continued };
+    return { ...body, wait_ms: wait, continued: waitsOn || undefined };
   }
 
   /** @param {Json} body */
@@ -457,11 +435,8 @@ class Call {
     timers.push(afterReading(delay, onSlow));
   }
 
-  /**
-   * @param {Try} attempt
-   * @param {Record<string, string>} headers
-   */
-  #watchWait(attempt, headers) {
+  /** @param {Try} attempt */
+  #watchWait(attempt) {
     const { address, exchange, wait, timers } = attempt;
     const abandoned = this.#abandonedWaits.get(address) ?? 0;
     /** @param {string} trouble */
@@ -472,10 +447,9 @@ class Call {
       this.#note(address, { trouble });
       this.#advance("after a pause");
     };
-    const isPoll = wait <= POLL_MAX;
     const soon = wait + address.silenceMax(abandoned);
     // A try that no other could follow is heard out.
-    const limit = isPoll && soon < this.#timeLeft ? soon : wait + STALE;
+    const limit = soon < this.#timeLeft ? soon : wait + STALE;
     const trouble = `no answer within ${Math.round(limit)} ms`;
     timers.push(afterTurns(limit, () => abandon(trouble)));
     // A node that takes no connection is left without sitting out the wait.
@@ -485,9 +459,6 @@ class Call {
     timers.push(
       afterTurns(PATIENCE + address.silenceMax(abandoned), checkConnection),
     );
-    if (isPoll) return;
-    const onSilence = () => abandon("it stopped answering");
-    timers.push(watchPulse(address, { headers, abandoned }, onSilence));
   }
 
   /** @param {Try} attempt */
@@ -508,14 +479,10 @@ class Call {
    */
   #take(attempt, outcome) {
     const { address, exchange, isGreeting } = attempt;
+    if (!this.#forget(attempt)) return;
     const found = isGreeting
       ? judge(outcome, LIVEZ)
       : judge(outcome, this.#path, this.#pool ?? this.#name);
-    if (!this.#forget(attempt)) {
-      const isOurs = !isGreeting && found.cluster === this.#cluster.id;
-      if (found.answer && isOurs) this.#options.onStray?.(found.answer);
-      return;
-    }
     if (attempt.isBorrowing) this.#cluster.borrowedAt = -Infinity;
     if ("code" in outcome && outcome.code === "EMFILE") {
       // The lack of file descriptors says nothing about the address.
@@ -630,25 +597,15 @@ class Call {
    * @param {Try} attempt
    * @param {NonNullable<Verdict["error"]>} error
    */
-  #mend({ address, key, body, isGreeting, started }, { code, field }) {
-    if (
-      body?.continued &&
-      (field === "continued" || code === "needs_upgrade")
-    ) {
-      this.#cluster.refusedPollAt = performance.now();
-      return true;
-    }
+  #mend({ address, key, body, started }, { code, field }) {
     if (field === "zone_rule" && body?.zone_rule) {
-      // The node is older, or can't parse the rule. The request keeps its id,
-      // since another try may have got the lock.
+      // The node can't parse the rule. The request keeps its id, since another
+      // try may have got the lock.
       const plain = { ...this.#options.body, zone_rule: undefined };
       this.#options = { ...this.#options, body: plain };
       return true;
     }
-    if (code === "not_found") {
-      if (this.#options.isRecent && !isGreeting) return false;
-      return this.#cluster.dropPrefix(address, started);
-    }
+    if (code === "not_found") return this.#cluster.dropPrefix(address, started);
     if (code !== "unauthenticated" && code !== "forbidden") return false;
     const other = this.#cluster.key.other(this.#refusedKeys.add(key));
     this.#key = other ?? this.#key;
@@ -734,11 +691,8 @@ class Call {
   #close(attempt) {
     const { exchange, isGreeting } = attempt;
     this.#forget(attempt);
-    const mayCount = exchange.mayHaveArrived && !isGreeting;
-    this.mayHaveTakenEffect ||= mayCount;
-    // An answer that has arrived is still read, for `onStray`.
-    if (mayCount && this.#hasEnded) setImmediate(() => exchange.close());
-    else exchange.close();
+    this.mayHaveTakenEffect ||= exchange.mayHaveArrived && !isGreeting;
+    exchange.close();
   }
 
   /**

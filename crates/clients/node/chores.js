@@ -19,7 +19,6 @@ const { outsideTask } = require("./task.js");
  * @property {string} path
  * @property {CallOptions} options
  * @property {number} since
- * @property {(() => void) | undefined} onRefusal
  */
 
 const QUEUE_MAX = 10_000;
@@ -49,11 +48,10 @@ class Chores {
   /**
    * @param {string} path
    * @param {CallOptions} options
-   * @param {() => void} [onRefusal]
    */
-  add(path, options, onRefusal) {
+  add(path, options) {
     if (this.#queue.size >= QUEUE_MAX) return;
-    this.#queue.add({ path, options, since: now(), onRefusal });
+    this.#queue.add({ path, options, since: now() });
     if (!this.#isWorking) outsideTask(() => this.#work());
   }
 
@@ -94,13 +92,12 @@ class Chores {
    *
    * @param {Chore} chore
    */
-  async #try({ path, options, onRefusal }) {
+  async #try({ path, options }) {
     const how = { timeout: TURN, background: true, isChore: true };
     try {
       await this.#cluster.call(path, { ...options, ...how });
     } catch (error) {
       if (error instanceof UnavailableError) return false;
-      onRefusal?.();
     }
     return true;
   }

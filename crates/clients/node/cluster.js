@@ -20,9 +20,6 @@ const { savedText } = require("./key.js");
 
 const HINT_CHECK_MAX = 6_000;
 const HINT_CHECK_PAUSE = 1_000;
-// A cluster that has refused a poll counts as older for this long. It may be
-// upgraded.
-const OLDER_FOR = 60_000;
 
 class Cluster {
   /**
@@ -34,7 +31,6 @@ class Cluster {
   admission = new Admission();
   /** @type {Chores} */
   chores = new Chores(this);
-  refusedPollAt = -Infinity;
   /** When a waiter borrowed a connection that it has not given back yet. */
   borrowedAt = -Infinity;
   /** @type {Set<() => void>} */
@@ -62,11 +58,6 @@ class Cluster {
     this.timeout = timeout;
     this.key = key;
     this.log = log;
-  }
-
-  /** Whether it keeps a waiter's place between two short requests. */
-  get takesPolls() {
-    return performance.now() - this.refusedPollAt >= OLDER_FOR;
   }
 
   /**

@@ -1,6 +1,6 @@
 "use strict";
 
-const { completeLock, doneInWords, inWords } = require("./holders.js");
+const { doneInWords, inWords } = require("./holders.js");
 const { printable } = require("./log.js");
 
 class LocksteadError extends Error {
@@ -44,16 +44,9 @@ function refusal(error, asked, pool) {
   if (code === "already_done") return alreadyDone({ ...error, name: asked });
   // After a restore nothing is granted for a while, and nobody holds the lock.
   if (code !== "done" && (code !== "held" || hold_off_ms > 0)) {
-    const isTooOld = code === "invalid_field" && error.field === "any_of";
-    const hint = isTooOld
-      ? ": this node is too old for pools. Upgrade all nodes, then run `lockstead upgrade finish`"
-      : "";
-    return new RefusedError(
-      message + hint,
-      allowed ? { code, allowed } : { code },
-    );
+    return new RefusedError(message, allowed ? { code, allowed } : { code });
   }
-  const lock = completeLock({ ...error, name: error.name ?? asked, holders });
+  const lock = { name: asked, ...error, holders };
   const left = holders.map((holder) => holder.expires_in_ms);
   const lead = pool ? "no lock of the pool is free; " : "";
   return new HeldError(lead + inWords(lock, message), {

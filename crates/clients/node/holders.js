@@ -5,29 +5,6 @@
 /** @typedef {import("./answers.js").Json} Json */
 
 /**
- * Fills in what an older node leaves out. It shows all holders, and all its
- * locks are exclusive and single.
- *
- * @param {Json} lock
- * @returns {Json}
- */
-function completeLock(lock) {
-  const { name, holders, waiters } = lock;
-  /** @param {Json} party */
-  const withTerms = (party) =>
-    party?.permits === undefined
-      ? { mode: "exclusive", ...party, names: [name], permits: 1, limit: 1 }
-      : party;
-  return {
-    ...lock,
-    holders: holders.map(withTerms),
-    holder_count: lock.holder_count ?? holders.length,
-    permits_taken: lock.permits_taken ?? holders.length,
-    ...(Array.isArray(waiters) && { waiters: waiters.map(withTerms) }),
-  };
-}
-
-/**
  * Says in one line which lock is in the way, and who has it.
  *
  * @param {Json} lock
@@ -106,6 +83,5 @@ function who({ metadata, owner }) {
   return text;
 }
 
-exports.completeLock = completeLock;
 exports.doneInWords = doneInWords;
 exports.inWords = inWords;

@@ -92,9 +92,6 @@ export class Client {
    * if it never runs. Resolves to when the next period begins. Call it as your
    * scheduler starts: it takes no lock, and is safe to repeat.
    *
-   * A cluster that is too old for it gives a `RefusedError` with the code
-   * `not_found` or `needs_upgrade`. Jobs still run there.
-   *
    * @param schedule as in `LockOptions`, like `zone`
    * @param options.overdueAfter the job is overdue if a period has not succeeded
    * within this time. Default, also for 0: that of the nodes
@@ -390,7 +387,7 @@ export interface Job {
   /** From when on it is overdue, unless it succeeds. */
   overdue_at: string | null;
   overdue: boolean;
-  /** The job's own `overdueAfter`. An older node leaves this and `paused` out. */
+  /** The job's own `overdueAfter`. A mock can leave this and `paused` out. */
   overdue_after_ms?: number | null;
   /** `by` is the name of an API key. */
   paused?: { reason: string; at: string; by: string | null } | null;
@@ -403,7 +400,7 @@ export interface JobRun {
   /** `null` while it runs, and if it was released without a result. */
   duration_ms: number | null;
   host: string | null;
-  /** In a `Job`, such as `done` or `timed_out`. An older node leaves it out. */
+  /** In a `Job`, such as `done` or `timed_out`. Absent if the run has no result. */
   result?: string;
 }
 

@@ -17,7 +17,6 @@ const {
   RefusedError,
   UnavailableError,
 } = require("./errors.js");
-const { completeLock } = require("./holders.js");
 const { declareJob, readJob } = require("./jobs.js");
 const { Key } = require("./key.js");
 const { Lease } = require("./lease.js");
@@ -152,7 +151,7 @@ class Client {
     const query = new URLSearchParams({ name });
     try {
       const { answer } = await this.#cluster.call(GET, { query });
-      return completeLock(answer);
+      return answer;
     } catch (error) {
       if (error.code !== "not_held") throw error;
     }
@@ -174,7 +173,7 @@ class Client {
     do {
       const query = new URLSearchParams({ prefix, after, limit: 1_000 });
       const { answer } = await this.#cluster.call(LIST, { query });
-      yield* answer.locks.map(completeLock);
+      yield* answer.locks;
       after = answer.next;
     } while (after);
   }

@@ -137,8 +137,8 @@ for await (const event of client.watch("a", resumed)) {
   if (event.type === "disconnected") break;
 }
 
-// Mocks that were written for release 0.2. They must compile unchanged.
-const oldLock: Lock = {
+// A mock can leave out the optional fields.
+const mockLock: Lock = {
   name: "a",
   fence: 1,
   token: "secret",
@@ -150,7 +150,7 @@ const oldLock: Lock = {
   async keep() {},
   async [Symbol.asyncDispose]() {},
 };
-const oldState: LockState = {
+const mockState: LockState = {
   name: "a",
   holders: [
     {
@@ -167,14 +167,14 @@ const oldState: LockState = {
   ],
   waiters: [{ owner: null, waiting_ms: 0, metadata: {} }],
 };
-const oldClient: Pick<Client, "lock" | "get" | "watch"> = {
-  lock: async (name) => ({ ...oldLock, name }),
-  get: async (name) => ({ ...oldState, name }),
+const mockClient: Pick<Client, "lock" | "get" | "watch"> = {
+  lock: async (name) => ({ ...mockLock, name }),
+  get: async (name) => ({ ...mockState, name }),
   async *watch(): ReturnType<Client["watch"]> {
     yield { type: "state", id: "1", holds: [] };
   },
 };
-await oldClient.lock("a");
+await mockClient.lock("a");
 
 // @ts-expect-error: a token alone can't record a result
 await client.acquire("a", { schedule: "@daily" });

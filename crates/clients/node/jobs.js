@@ -46,7 +46,7 @@ async function declareJob(cluster, name, terms) {
     zone_rule: terms.zoneRule,
     overdue_after_ms: terms.overdueAfter || undefined,
   };
-  const options = { body, signal: terms.signal, isRecent: true };
+  const options = { body, signal: terms.signal };
   const { answer } = await cluster.call(DECLARE_JOB, options);
   return new Date(answer.next_period);
 }

@@ -226,28 +226,12 @@ async function declaration(link, options = {}) {
   return stdout;
 }
 
-test(
-  "a refused declaration warns, unless the cluster is just old",
-  { timeout },
-  async (t) => {
-    for (const [status, code, options, expected] of [
-      [404, "not_found", {}, /^$/],
-      [409, "needs_upgrade", {}, /^$/],
-      [
-        404,
-        "not_found",
-        { overdueAfter: 60_000 },
-        /^warn .*can't be declared.*\n$/,
-      ],
-      [409, "other_zone", {}, /^warn .*can't be declared.*\n$/],
-    ]) {
-      const link = await proxy(t, ({ body }, forward) =>
-        body ? refusal(forward, status, { code }) : forward(),
-      );
-      assert.match(await declaration(link, options), expected);
-    }
-  },
-);
+test("a refused declaration warns", { timeout }, async (t) => {
+  const link = await proxy(t, ({ body }, forward) =>
+    body ? refusal(forward, 409, { code: "other_zone" }) : forward(),
+  );
+  assert.match(await declaration(link, {}), /^warn .*can't be declared.*\n$/);
+});
 
 test(
   "a declaration is repeated until a node answers",

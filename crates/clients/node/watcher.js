@@ -193,7 +193,11 @@ class Watcher {
       this.#triedInVain.set(address, trouble);
     }
     log.debug(`${WATCH} is not open: ${trouble}`);
-    if (this.#allEndpoints("error")) throw this.#tooOld();
+    if (this.#allEndpoints("error")) {
+      const message =
+        "no node knows the path of the watch: check the paths of the endpoints";
+      throw refusal({ code: "not_found", message });
+    }
     if (this.#hasOpened) {
       if (this.#hasWarned) return;
       this.#hasWarned = true;
@@ -209,18 +213,6 @@ class Watcher {
   /** @param {"error" | "isMisconfigured"} finding */
   #allEndpoints(finding) {
     return this.#endpoints.every((one) => this.#troubles.get(one)?.[finding]);
-  }
-
-  /**
-   * Other calls drop the path of an endpoint after `not_found`. A watch must
-   * not: before an old node, the path may be right, and they need it.
-   */
-  #tooOld() {
-    let message = "the nodes are too old for watch: upgrade them";
-    if (this.#endpoints.some((one) => one.prefix)) {
-      message += ", or check the paths of the endpoints";
-    }
-    return refusal({ code: "not_found", message });
   }
 
   /** How often all endpoints have failed. */

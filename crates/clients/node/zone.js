@@ -31,7 +31,7 @@ function hostZone() {
   if (process.platform === "win32") return { zone: fromRuntimeOnWindows() };
   const zone = fromLink() ?? fromFile() ?? fromRuntime();
   const zoneRule = readRule();
-  // There is nothing to check then, and an older node would refuse the field.
+  // There is nothing to check then.
   if (zoneRule === "UTC0" && isUtc(zone)) return { zone };
   return { zone, zoneRule };
 }

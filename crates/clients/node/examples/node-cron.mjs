@@ -7,7 +7,6 @@ import {
   AlreadyDoneError,
   Client,
   HeldError,
-  RefusedError,
   UnavailableError,
 } from "lockstead";
 
@@ -132,7 +131,7 @@ async function declare({ name, schedule, zone }, overdueAfter, logger, signal) {
       const where = zone ? ` (its zone is ${zone})` : "";
       return logger.info(`${job} runs first at ${next.toISOString()}${where}`);
     } catch (error) {
-      if (signal.aborted || (isTooOld(error) && !overdueAfter)) return;
+      if (signal.aborted) return;
       if (!(error instanceof UnavailableError)) {
         return logger.warn(`${job} can't be declared: ${error}`);
       }
@@ -143,16 +142,6 @@ async function declare({ name, schedule, zone }, overdueAfter, logger, signal) {
     const pause = Math.min(1_000 * 2 ** tries, DECLARE_PAUSE_MAX);
     await sleep(pause, undefined, { ref: false });
   }
-}
-
-/**
- * Whether the cluster knows no declarations yet.
- *
- * @param {unknown} error
- */
-function isTooOld(error) {
-  const codes = ["not_found", "needs_upgrade"];
-  return error instanceof RefusedError && codes.includes(error.code);
 }
 
 /**

@@ -105,19 +105,6 @@ test("a wrong declaration is refused", limit, async () => {
   }
 });
 
-test("an older node's not_found keeps a proxy's prefix", limit, async (t) => {
-  const link = await proxy(t, ({ path }, forward) => {
-    if (!path.startsWith("/locks/")) return { status: 404 };
-    if (!path.endsWith("/declare")) return forward(path.slice("/locks".length));
-    return refusal(forward, 404, { code: "not_found" });
-  });
-  const client = new Client(`${link.url}/locks`);
-  await assert.rejects(client.declareJob(newName(), "@daily"), {
-    code: "not_found",
-  });
-  await client.withLock(newName(), yearly, () => {});
-});
-
 test("a paused job says why", limit, async () => {
   const name = newName();
   await direct.withLock(name, yearly, () => {});

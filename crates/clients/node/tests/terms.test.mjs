@@ -63,18 +63,16 @@ test("an abort gives back a grant of several locks", limit, async (t) => {
   await until(async () => (await direct.get(other)) === undefined);
 });
 
-test("the locks of an older node are shown as exclusive", limit, async (t) => {
-  const old = { name: "a", holders: [{ fence: 1 }], waiters: [{}] };
-  const link = await proxy(t, async (_, forward) => ({
-    ...(await forward("/livez")),
-    body: JSON.stringify(old),
-  }));
-  const terms = { mode: "exclusive", names: ["a"], permits: 1, limit: 1 };
-  assert.deepEqual(await new Client(link.url).get("a"), {
-    name: "a",
-    holders: [{ fence: 1, ...terms }],
-    holder_count: 1,
-    permits_taken: 1,
-    waiters: [terms],
-  });
+test("a lock without its count or terms decides nothing", limit, async (t) => {
+  for (const lock of [
+    { name: "a", holders: [{ fence: 1, permits: 1 }] },
+    { name: "a", holders: [{ fence: 1 }], holder_count: 1 },
+  ]) {
+    const link = await proxy(t, async (_, forward) => ({
+      ...(await forward("/livez")),
+      body: JSON.stringify(lock),
+    }));
+    const client = new Client(link.url, { timeout: 200 });
+    await assert.rejects(client.get("a"), { name: "UnavailableError" });
+  }
 });

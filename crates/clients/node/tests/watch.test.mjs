@@ -152,7 +152,7 @@ test("a watch passes a node that hangs", limit, async (t) => {
 test("a watch says why it fails", limit, async (t) => {
   const endless = streams(...Array(129).fill(Buffer.alloc(1 << 20, "x")));
   for (const [response, name, message] of [
-    [refuses(404, "not_found"), "RefusedError", /too old for watch/],
+    [refuses(404, "not_found"), "RefusedError", /check the paths/],
     [refuses(200, "page"), "UnavailableError", /not from a Lockstead node/],
     [endless, "UnavailableError", /longer than 128 MiB/],
   ]) {
