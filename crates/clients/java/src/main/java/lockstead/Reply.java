@@ -1,7 +1,5 @@
 package lockstead;
 
-import java.util.List;
-
 /**
  * The outcome of one request to one node.
  *
@@ -15,7 +13,8 @@ record Reply(Node node, long sentMs, Kind kind, Json body, String message) {
     /** The cluster's decision, which no other node would change. */
     REFUSAL,
     /**
-     * A refusal of this node only: it is of another cluster, is too old, or its clock is behind.
+     * A refusal of this node only: it is of another cluster, its endpoint has a wrong path, or its
+     * clock is behind.
      */
     LOCAL_REFUSAL,
     /** The node can't decide now. Nothing was changed. */
@@ -99,15 +98,6 @@ record Reply(Node node, long sentMs, Kind kind, Json body, String message) {
   LocksteadException exception() {
     if (is("not_holder")) {
       return new NotHolderException(LostReason.NOT_HOLDER, message);
-    }
-    // The client checks these two fields itself, so only a node that doesn't know them refuses
-    // them.
-    boolean isNewField =
-        is("invalid_field") && List.of("continued", "any_of").contains(body.string("field"));
-    if (isNewField || is("needs_upgrade") || is("not_found")) {
-      return new RefusedException(
-          code(),
-          "the cluster is too old for this client, which needs level 4 (version 0.4): " + message);
     }
     return new RefusedException(code(), message);
   }
