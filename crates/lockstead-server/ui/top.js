@@ -1,6 +1,6 @@
 // The locks and the prefixes with the most time waited, time held, refusals and expiries.
 
-import { ApiError, hasCode, nodeTime } from "./api.js";
+import { nodeTime } from "./api.js";
 import { cached } from "./cache.js";
 import { h, svg } from "./dom.js";
 import {
@@ -16,15 +16,7 @@ import { href, placeOf } from "./routes.js";
 import { escaped, text } from "./text.js";
 import { unknownTile } from "./tiles.js";
 import { orUnknown } from "./trouble.js";
-import {
-  detail,
-  empty,
-  lockLink,
-  none,
-  notice,
-  section,
-  table,
-} from "./widgets.js";
+import { detail, empty, lockLink, none, section, table } from "./widgets.js";
 
 /** @import { Route } from "./routes.js" */
 /** @import { Tile } from "./tiles.js" */
@@ -65,7 +57,7 @@ export const loadRecent = cached(
 /**
  * @param {Route} route
  * @param {Identity} identity
- * @returns {View<Top | { tooOld: string }>}
+ * @returns {View<Top>}
  */
 export function topView(route, identity) {
   const figure =
@@ -78,14 +70,8 @@ export function topView(route, identity) {
   const query = { prefix: place.prefix, window_ms: span.ms, limit: ROWS_MAX };
   return {
     title: "Top",
-    load: cached((signal) => getTop(query, signal).catch(whoIsTooOld), KEEP_MS),
+    load: cached((signal) => getTop(query, signal), KEEP_MS),
     render(top) {
-      if ("tooOld" in top)
-        return notice(
-          "warn",
-          `The ${top.tooOld} is too old to keep these figures.`,
-          "Upgrade all nodes to see them.",
-        );
       const locks = ranking("Lock", top.locks, figure, lockLink);
       const prefixes = ranking("Prefix", top.prefixes, figure, (prefix) =>
         prefixLink(prefix, place),
@@ -171,9 +157,7 @@ export function setbackSection(top) {
   if (!top)
     return section(
       title,
-      detail(
-        "These are not known. The leader does not answer, or is too old to count them.",
-      ),
+      detail("These are not known. The leader does not answer."),
     );
   const rows = SETBACKS.flatMap((figure) => setbackRows(top, figure));
   return section(
@@ -248,14 +232,6 @@ function prefixLink(prefix, place) {
 async function getTop(query, signal) {
   const top = await readWithLeader("v1/locks/top", query, signal);
   return { ...top, time: nodeTime() };
-}
-
-/** @param {unknown} error */
-function whoIsTooOld(error) {
-  if (hasCode(error, "needs_upgrade")) return { tooOld: "leader" };
-  if (error instanceof ApiError && error.status === 404)
-    return { tooOld: "node" };
-  throw error;
 }
 
 /**

@@ -84,7 +84,7 @@ export interface Link extends Client {
   held_ms: number | null;
   possible_deadlock: boolean;
   /** No guess leads to this link. In a cycle: the cycle is a fact. */
-  certain?: boolean;
+  certain: boolean;
   /** Only if the blocker's program no longer uses the hold. */
   state?: string;
   /** The paused lock at which the chain ends. */

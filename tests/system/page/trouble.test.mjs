@@ -158,33 +158,22 @@ test("a lock shows its chain, its standbys and its waits", async () => {
   });
 });
 
-test("the top is sorted and narrowed, and says if the leader is too old", () =>
-  withPage(
-    "",
-    async (page) => {
-      await tile(page, "Hottest lock", ".*warehouse/Order").waitFor();
-      await link(page, "Top").click();
-      await link(page, "warehouse/*").click();
-      await says(page, "Only names that begin with");
-      assert.deepEqual(await names(page, "Top by lock"), [
-        "warehouse/Order",
-        "warehouse/Stock",
-      ]);
-      await assertAccessible(page);
-      await assert.rejects(cluster.acquire("warehouse/Stock"));
-      await link(page, "Refusals").click();
-      await link(page, "warehouse/Order").waitFor({ state: "detached" });
-      assert.deepEqual(await names(page, "Top by lock"), ["warehouse/Stock"]);
-
-      const json = { error: { code: "needs_upgrade", message: "" } };
-      await page.route(/locks\/top/, (route) =>
-        route.fulfill({ status: 409, json }),
-      );
-      await link(page, "Hour").click();
-      await says(page, "The leader is too old");
-    },
-    /status of 409/,
-  ));
+test("the top is sorted and narrowed", () =>
+  withPage("", async (page) => {
+    await tile(page, "Hottest lock", ".*warehouse/Order").waitFor();
+    await link(page, "Top").click();
+    await link(page, "warehouse/*").click();
+    await says(page, "Only names that begin with");
+    assert.deepEqual(await names(page, "Top by lock"), [
+      "warehouse/Order",
+      "warehouse/Stock",
+    ]);
+    await assertAccessible(page);
+    await assert.rejects(cluster.acquire("warehouse/Stock"));
+    await link(page, "Refusals").click();
+    await link(page, "warehouse/Order").waitFor({ state: "detached" });
+    assert.deepEqual(await names(page, "Top by lock"), ["warehouse/Stock"]);
+  }));
 
 test("lists lead with trouble, and their filters and searches are in the URL", () =>
   withPage("#/jobs", async (page) => {

@@ -106,18 +106,18 @@ test("refusals and expiries raise no alarm, and end the claim that all is well",
     await assertAccessible(page);
 
     let requests = 0;
-    const json = { error: { code: "needs_upgrade", message: "" } };
+    const json = { error: { code: "overloaded", message: "" } };
     await page.route(/locks\/top/, (route) => {
       requests += 1;
-      return route.fulfill({ status: 409, json });
+      return route.fulfill({ status: 503, json });
     });
     await page.reload();
-    await says(page, "too old to count them");
+    await says(page, "These are not known");
     await assertAbsent(page, /needs attention/i);
     await page.waitForResponse(/locks\/waiting/);
     assert.equal(requests, 1);
   };
-  await withPage("", use, /status of 409/);
+  await withPage("", use, /status of 503/);
 });
 
 test("only a certain cycle is called a deadlock", async () => {
