@@ -138,10 +138,10 @@ impl Client {
         self.page(prefix, after).await
     }
 
-    /// [`Client::backup_up_to`] level 1.
+    /// [`Client::backup_up_to`] any level.
     #[doc(hidden)]
     pub async fn backup(&self) -> Result<Bytes, CallError> {
-        self.backup_up_to(1).await
+        self.backup_up_to(u8::MAX).await
     }
 
     /// Whether one node is ready to serve. [`Client::unready_at`] also says why not.

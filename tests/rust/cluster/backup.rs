@@ -8,7 +8,7 @@ use std::process::Output;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use lockstead_chaos::process::isolated;
-use lockstead_core::jobs::{Job, Pause};
+use lockstead_core::jobs::{Failure, Job, Pause, RunResult};
 use lockstead_core::name::CronExpression;
 use lockstead_core::notes::{LockNotes, LockPause};
 use lockstead_core::{BreakReason, Level, LockKey, LockName};
@@ -368,41 +368,15 @@ fn fetch(api: Api) -> Vec<u8> {
 }
 
 #[test]
-fn a_backup_without_a_level_has_the_lowest_that_keeps_pauses_and_sequence_numbers() {
+fn a_plain_get_gives_a_backup_with_the_level_of_the_cluster_and_all_its_records() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);
-    let post = |path: &str, body: Value| api.post(path, &body).unwrap().must_be_ok();
-    let level = || fetch(api)[b"LOCKSTED".len()];
-    let pause = json!({"name": "db", "reason": "freeze"});
-    assert_eq!(level(), 1);
-    post("/v1/admin/locks/pause", pause.clone());
-    assert_eq!(level(), 4);
-    post("/v1/admin/locks/resume", json!({"name": "db"}));
-    assert_eq!(level(), 1);
-    let deployed = post("/v1/locks/acquire", json!({"name": "web", "sequence": 3}));
-    assert_eq!(level(), 4);
-    post("/v1/admin/locks/reset-sequence", json!({"name": "web", "fence": deployed.number("fence")}));
+    let endpoint = api.address.to_string();
+    let job = ["exec", "nightly", "--schedule=@daily", "--zone=UTC", "--endpoints", &endpoint, "--", "false"];
+    must_exit(&lockstead(&job), 1);
 
-    let run = post("/v1/locks/acquire", json!({"name": "nightly", "schedule": "0 3 * * *"}));
-    api.release("nightly", run.string("token")).unwrap().must_be_ok();
-    assert_eq!(level(), 2);
-    post("/v1/admin/jobs/pause", json!({"name": "nightly", "reason": "freeze"}));
-    assert_eq!(level(), 3);
-    post("/v1/admin/jobs/forget", json!({"name": "nightly", "fence": run.number("fence")}));
-    assert_eq!(level(), 1);
-    post("/v1/jobs/declare", json!({"name": "yearly", "schedule": "@yearly", "overdue_after_ms": 1_000}));
-    assert_eq!(level(), 3);
-    post("/v1/jobs/declare", json!({"name": "yearly", "schedule": "@monthly"}));
-    assert_eq!(level(), 4);
-
-    post("/v1/locks/acquire", json!({"name": "shop", "sequence": 1042}));
-    post("/v1/admin/locks/pause", pause);
-
-    let home = TempDir::new().unwrap();
-    let file = home.path().join("backup");
-    fs::write(&file, fetch(api)).unwrap();
-    let restored = Setup::of(1).with_founder_args(&["--restore", text(&file), "--holders-are-dead"]).start();
-    let acquire = |body: Value| insist(&restored.apis(), secs(15), |api| api.acquire(&body));
-    acquire(json!({"name": "shop", "sequence": 7})).must_be(409, "superseded");
-    acquire(json!({"name": "db"})).must_be(409, "held");
+    let residue = Backup::decode(&fetch(api)).unwrap().residue;
+    assert_eq!(residue.level, Level::NEWEST);
+    let results: Vec<_> = residue.jobs.list("", "").map(|job| job.last_start.result).collect();
+    assert_eq!(results, [Some(RunResult::FailedAs(Failure::Exit(1)))]);
 }
