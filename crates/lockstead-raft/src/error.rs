@@ -122,6 +122,9 @@ pub enum SubmitError {
     /// Too few of the founders vote. Nothing was changed; send it again.
     #[error("the cluster is being created: no locks are granted until more than half of its nodes have a vote")]
     Founding,
+    /// The leader has not raised the cluster to [`Level::FLOOR`](lockstead_core::Level::FLOOR). Nothing was changed.
+    #[error("{}", NotReady::BelowFloor)]
+    BelowFloor,
 }
 
 /// Why a node is not ready to serve.
@@ -142,6 +145,9 @@ pub enum NotReady {
     /// Too few of the founders vote.
     #[error("the cluster is being created: no locks are granted until more than half of its nodes have a vote")]
     Founding,
+    /// Its table is below [`Level::FLOOR`](lockstead_core::Level::FLOOR). That lasts only under a leader of 0.5 to 0.7.
+    #[error("the cluster is below level 5, which this node needs. If that lasts, run `lockstead upgrade finish`")]
+    BelowFloor,
     /// It knows no leader.
     #[error("this node has not heard from a leader")]
     NoLeader,

@@ -31,7 +31,7 @@ impl From<SubmitError> for Refused {
         let (code, retry_after_ms) = match reason {
             SubmitError::NoLeader => (ErrorCode::NoLeader, 500),
             SubmitError::OutcomeUnknown => (ErrorCode::OutcomeUnknown, 500),
-            SubmitError::CatchingUp | SubmitError::Founding => (ErrorCode::CatchingUp, 1_000),
+            SubmitError::CatchingUp | SubmitError::Founding | SubmitError::BelowFloor => (ErrorCode::CatchingUp, 1_000),
         };
         ErrorBody::new(code, reason.to_string()).retry_after_ms(retry_after_ms).into()
     }

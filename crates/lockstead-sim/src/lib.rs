@@ -17,6 +17,7 @@ mod dice;
 mod faults;
 mod incidents;
 mod judge;
+mod old_data;
 mod operator;
 mod plan;
 mod programs;

@@ -1,4 +1,4 @@
-//! The operator, who founds the cluster, changes and moves its members, takes snapshots and finishes upgrades, faults or not.
+//! The operator, who founds the cluster, changes and moves its members, and takes snapshots, faults or not.
 //!
 //! The operator makes one change of the membership at a time, and repeats it until it is committed. A node is wiped only
 //! while the others are a majority without it. So every run can end with a working cluster.
@@ -8,11 +8,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use lockstead_api::{MemberChange, MemberRequest};
-use lockstead_core::{Level, NodeId};
+use lockstead_core::NodeId;
 use lockstead_raft::JoinAs;
 use lockstead_raft::sim::Members;
 use tokio::task::JoinSet;
 
+use crate::old_data;
 use crate::report::Topic;
 use crate::script::until;
 use crate::tally::Rare;
@@ -44,11 +45,17 @@ struct Operator {
 pub(crate) async fn found(world: &World) {
     let founders = world.plan.nodes as u64;
     let first = if world.plan.starts_at_level_one { Start::FoundAtLevelOne } else { Start::Found { founders } };
+    if world.plan.starts_at_level_one {
+        old_data::stall_raise(world, machine_of(1));
+    }
     for id in 1..=founders {
         install(world, id, if id == 1 { first } else { Start::Join(JoinAs::Voter) });
     }
     until(|| world.judge.lock().committed() > 0).await;
     until(|| world.judge.lock().members().voters == [(1..=founders).collect::<Vec<_>>()]).await;
+    if world.plan.starts_at_level_one {
+        old_data::raise_under_faults(world).await;
+    }
 }
 
 pub(crate) fn start(world: &Rc<World>) -> Shift {
@@ -103,12 +110,8 @@ impl Operator {
     async fn do_chores(self: Rc<Self>) {
         let world = &self.world;
         while self.pause().await {
-            let (number, is_old) = (self.any_member(), world.judge.lock().table().level() < Level::NEWEST);
+            let number = self.any_member();
             match world.dice.within(1..=6) {
-                1 | 2 if is_old => {
-                    let done = world.call(number, PATIENCE_MS, |replica| async move { replica.finish_upgrade().await });
-                    say(&format!("upgrade finish at m{number}: {:?}", done.await));
-                }
                 3 => {
                     let time_max = Duration::from_millis(WAIT_MS);
                     let done =

@@ -24,6 +24,7 @@ pub(crate) enum Rare {
     JointConsensus,
     Replacement,
     Upgrade,
+    RaiseUnderWay,
     FullEntry,
     GiveBackJudged,
     SharedByOwner,
@@ -62,7 +63,7 @@ pub(crate) enum Rare {
     LateCleanUp,
 }
 
-const NAMED: [(Rare, &str); 55] = [
+const NAMED: [(Rare, &str); 56] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -81,7 +82,8 @@ const NAMED: [(Rare, &str); 55] = [
     (Rare::WatchResumed, "a watch resumed"),
     (Rare::JointConsensus, "a joint consensus"),
     (Rare::Replacement, "a wiped node replaced"),
-    (Rare::Upgrade, "an upgrade finished"),
+    (Rare::Upgrade, "a level raised"),
+    (Rare::RaiseUnderWay, "a leader lost before its raise of the level was committed"),
     (Rare::FullEntry, "a full entry"),
     (Rare::GiveBackJudged, "a give-back whose time was checked"),
     (Rare::SharedByOwner, "a hold that two callers of one owner share"),

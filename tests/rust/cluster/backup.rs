@@ -8,7 +8,7 @@ use std::process::Output;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use lockstead_chaos::process::isolated;
-use lockstead_core::jobs::{Failure, Job, Pause, RunResult};
+use lockstead_core::jobs::{Failure, Job, Pause};
 use lockstead_core::name::CronExpression;
 use lockstead_core::notes::{LockNotes, LockPause};
 use lockstead_core::{BreakReason, Level, LockKey, LockName};
@@ -377,6 +377,16 @@ fn a_plain_get_gives_a_backup_with_the_level_of_the_cluster_and_all_its_records(
 
     let residue = Backup::decode(&fetch(api)).unwrap().residue;
     assert_eq!(residue.level, Level::NEWEST);
-    let results: Vec<_> = residue.jobs.list("", "").map(|job| job.last_start.result).collect();
-    assert_eq!(results, [Some(RunResult::FailedAs(Failure::Exit(1)))]);
+    let failures: Vec<_> = residue.jobs.list("", "").map(|job| job.notes.failure).collect();
+    assert_eq!(failures, [Some(Failure::Exit(1))]);
+
+    api.acquire(&json!({"name": "shop", "sequence": 1042})).unwrap().must_be_ok();
+    api.post("/v1/admin/locks/pause", &json!({"name": "db", "reason": "freeze"})).unwrap().must_be_ok();
+    let home = TempDir::new().unwrap();
+    let file = home.path().join("backup");
+    fs::write(&file, fetch(api)).unwrap();
+    let restored = Setup::of(1).with_founder_args(&["--restore", text(&file), "--holders-are-dead"]).start();
+    let acquire = |body: Value| insist(&restored.apis(), secs(15), |api| api.acquire(&body));
+    acquire(json!({"name": "shop", "sequence": 7})).must_be(409, "superseded");
+    acquire(json!({"name": "db"})).must_be(409, "held");
 }

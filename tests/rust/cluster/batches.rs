@@ -11,7 +11,6 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::cluster::upgrades::at_level_one;
 use crate::harness::api::{Api, fresh_request_id};
 use crate::harness::clock::{eventually, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
@@ -176,13 +175,10 @@ fn check_release_then_acquire(api: Api, prefix: &str) {
 
 #[test]
 fn an_owner_that_releases_and_acquires_in_one_batch_holds_the_lock() {
-    let home = tempfile::tempdir().unwrap();
-    // Below level 4, a follower forwards each operation alone.
-    for cluster in [Cluster::start(3), at_level_one(&home, 3)] {
-        let (leader, [follower, _]) = cluster.leader_and_others();
-        check_release_then_acquire(cluster.api(leader), "at the leader");
-        for round in 0..5 {
-            check_release_then_acquire(cluster.api(follower), &format!("forwarded {round}"));
-        }
+    let cluster = Cluster::start(3);
+    let (leader, [follower, _]) = cluster.leader_and_others();
+    check_release_then_acquire(cluster.api(leader), "at the leader");
+    for round in 0..5 {
+        check_release_then_acquire(cluster.api(follower), &format!("forwarded {round}"));
     }
 }

@@ -1,22 +1,19 @@
-//! `lockstead upgrade` on real processes. A backup of level 1 gives a cluster of level 1 without an old binary.
-
-use std::time::Duration;
+//! Levels on real processes. The tests of 0.7.0's rolling upgrade cover `upgrade finish`, which needs an older leader.
 
 use lockstead_chaos::process::isolated;
 use lockstead_core::{ClusterId, Level, Residue, WallTime};
 use lockstead_raft::Backup;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::harness::clock::{eventually, secs};
+use crate::harness::clock::secs;
 use crate::harness::cluster::{Cluster, Setup};
-use crate::harness::gather::{client, done};
 use crate::harness::locker::{insist, take};
 use crate::harness::node::LOCKSTEAD;
 
 const NEWEST: u8 = Level::NEWEST.0;
 
-pub(crate) fn at_level_one(home: &TempDir, nodes: u64) -> Cluster {
+fn at_level_one(home: &TempDir, nodes: u64) -> Cluster {
     let (cluster_id, taken_at, residue) = (ClusterId(1), WallTime(0), Residue::default());
     let backup = Backup { cluster_id, taken_at, index: 0, term: 0, built_at: 0, residue, members: Vec::new() };
     let file = home.path().join("first.backup");
@@ -39,62 +36,15 @@ fn marks(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[test]
-fn pauses_and_sequence_numbers_need_an_upgrade() {
+fn a_cluster_from_a_backup_of_level_one_raises_itself_and_needs_no_finish() {
     let home = TempDir::new().unwrap();
-    let cluster = at_level_one(&home, 1);
-    for args in [&["pause", "L", "--reason=x"][..], &["resume", "L"], &["acquire", "L", "--sequence=1"]] {
-        check(&cluster, 1, args, 77, "sequence numbers need cluster level 4");
-    }
-}
-
-#[test]
-fn finish_names_a_member_that_is_down_and_succeeds_once_it_is_back() {
-    let home = TempDir::new().unwrap();
-    let mut cluster = at_level_one(&home, 3);
-    let (leader, [asked, down]) = cluster.leader_and_others();
-    cluster.node(down).kill();
-    check(&cluster, asked, &["upgrade", "finish"], 75, &format!("node {down} does not answer"));
-    check(&cluster, asked, &["upgrade", "status", "--json"], 0, r#""level":1"#);
-    assert_eq!(marks(&cluster), [1, 1, 1]);
-    check(&cluster, asked, &["acquire", "--any-of", "a,b"], 77, "pools need cluster level 3");
-    let mut body = json!({"name": "a", "request_id": "0123456789abcdef"});
-    cluster.api(asked).post("/v1/locks/cancel", &body).unwrap().must_be(409, "needs_upgrade");
-    body["continued"] = true.into();
-    assert!(cluster.api(asked).acquire(&body).unwrap().text.contains("continued waits need cluster level 4"));
-    cluster.node(down).start();
-    cluster.wait_until_ready();
-    check(&cluster, asked, &["upgrade", "status"], 0, "Run `lockstead upgrade finish`");
-    check(&cluster, asked, &["status", "--wait=1m"], 0, "WARNING: an upgrade is not finished");
-    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(1.0));
-    check(&cluster, asked, &["upgrade", "finish"], 0, &format!("at level {NEWEST}"));
-    check(&cluster, leader, &["upgrade", "status", "--json"], 0, &format!(r#""level":{NEWEST}"#));
-    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(0.0));
+    let cluster = at_level_one(&home, 3);
+    let (leader, [follower, _]) = cluster.leader_and_others();
+    check(&cluster, follower, &["acquire", "--any-of", "a,b"], 0, "");
     assert_eq!(marks(&cluster), [NEWEST; 3]);
-    cluster.node(down).kill();
-    check(&cluster, leader, &["upgrade", "finish"], 0, &format!("already at level {NEWEST}"));
-    let file = home.path().join("second.backup");
-    check(&cluster, leader, &["backup", "save", file.to_str().unwrap()], 0, "");
-    assert_eq!(Backup::decode(&std::fs::read(file).unwrap()).unwrap().residue.level.0, NEWEST);
-}
-
-#[test]
-fn a_leader_killed_while_it_finishes_loses_no_lock() {
-    let home = TempDir::new().unwrap();
-    let mut cluster = at_level_one(&home, 3);
-    let (leader, [asked, _]) = cluster.leader_and_others();
-    let api = cluster.api(asked);
-    let held = take(&api, "L", secs(600));
-    let finishing = client(move || api.call("POST", "/v1/admin/upgrade/finish", Some(b"{}"), Duration::ZERO));
-    eventually("a directory is marked", secs(20), || marks(&cluster).contains(&NEWEST.into()).then_some(()));
-    cluster.kill_and_restart(leader);
-    let _any_outcome = done(finishing);
-    cluster.wait_until_ready();
-    check(&cluster, asked, &["upgrade", "finish"], 0, &format!("at level {NEWEST}"));
-    cluster.kill_all();
-    cluster.start_all();
-    cluster.wait_until_ready();
-    check(&cluster, leader, &["upgrade", "status"], 0, &format!("is at level {NEWEST}"));
-    insist(&cluster.apis(), secs(15), |api| api.renew("L", &held.token, 1_000)).must_be_ok();
+    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(0.0));
+    check(&cluster, follower, &["upgrade", "status", "--json"], 0, &format!(r#""level":{NEWEST}"#));
+    check(&cluster, follower, &["upgrade", "finish"], 0, &format!("already at level {NEWEST}"));
 }
 
 #[test]

@@ -1,12 +1,12 @@
 """Takes three nodes under load from the last release to this version, back, and forth again, and then finishes.
 
 If this version has a higher level, finishing must shut the old version out. Otherwise the old version must still run.
-One cluster has not finished its previous upgrade, so there is always a level to raise.
 With --last-release both versions are the same, so a failure shows a fault that needs no upgrade.
 """
 
 import json
 import secrets
+import urllib.error
 import urllib.request
 from itertools import product
 from pathlib import Path
@@ -20,6 +20,8 @@ from tests.support.product import LAST_RELEASE
 from tests.system.upgrades.load import Load
 from tests.system.upgrades.stored import TTL_MS
 
+# The lowest level at which this version decides requests.
+FLOOR = 5
 # Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
 OPTIONS = ["--election-ms=1500", "--snapshot-entries=50", "--snapshot-bytes=4096", "--tail-bytes-max=4096"]
 # Holds that the old version grants, and that must outlast the upgrade.
@@ -33,31 +35,65 @@ TERMS = [
 
 
 @pytest.mark.needs(LAST_RELEASE)
-@pytest.mark.parametrize(("scheme", "levels_behind"), [("http", 1), ("https", 0)])
-def test_a_cluster_under_load_loses_nothing_in_an_upgrade_and_a_rollback(scheme, levels_behind, program, tmp_path):
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_a_cluster_under_load_loses_nothing_in_an_upgrade_and_a_rollback(scheme, program, tmp_path):
     old = LAST_RELEASE.program
     options = [*OPTIONS, f"--redis-listen={LOOPBACK}:0"]
-    restore = restore_below_own_level(old, levels_behind, tmp_path) if levels_behind else []
+    with Cluster(3, old, tmp_path / "cluster", speaks_tls=scheme == "https", options=options) as cluster:
+        print(Upgrade(old, program, cluster.nodes, tmp_path).run())
+
+
+@pytest.mark.needs(LAST_RELEASE)
+@pytest.mark.parametrize("way_out", ["finish", "lead"])
+def test_a_rollout_stops_at_its_first_node_while_the_cluster_is_below_the_floor(way_out, program, tmp_path):
+    old = LAST_RELEASE.program
+    if program == old:
+        pytest.skip("the last release has no floor")
+    restore = restore_at_level(old, FLOOR - 1, tmp_path)
 
     def prepare(node):
         node.options += restore if node.id == 1 else []
 
-    speaks_tls = scheme == "https"
-    with Cluster(3, old, tmp_path / "cluster", speaks_tls=speaks_tls, options=options, prepare=prepare) as cluster:
-        first = cluster.nodes[0]
-        first.options = [option for option in first.options if option not in restore]
-        levels = first.ok("/v1/admin/upgrade")
-        require(levels["level"] == levels["level_max"] - levels_behind, f"the cluster begins with {levels}")
-        print(Upgrade(old, program, cluster.nodes, tmp_path).run())
+    with Cluster(3, old, tmp_path / "cluster", options=OPTIONS, prepare=prepare) as cluster:
+        first, _, third = cluster.nodes
+        first.lead()
+        held = first.ok("/v1/locks/acquire", {"name": "held", "ttl_ms": TTL_MS})
+        third.shut_down()
+        third.binary = program
+        third.start()
+        eventually("the new node says what to do", lambda: "upgrade finish" in refusal(third, "/readyz"), PATIENCE)
+        assert "upgrade finish" in refusal(third, "/v1/locks/get?name=held")
+        assert first.ok("/v1/admin/upgrade")["level"] == FLOOR - 1
+
+        if way_out == "finish":
+            third.output(program, "upgrade", "finish", f"--timeout={PATIENCE}s")
+        else:
+            first.ok("/v1/admin/leader", {"to": third.id})
+        for node in cluster.nodes:
+            node.ok("/readyz")
+            assert node.ok("/v1/admin/upgrade")["level"] >= FLOOR
+            node.ok("/v1/locks/renew", {"name": "held", "token": held["token"], "ttl_ms": TTL_MS})
 
 
-def restore_below_own_level(binary: Path, levels_behind: int, folder: Path) -> list[str]:
-    """The options with which a node creates an empty cluster at a lower level. A cluster has the level of its backup."""
+def refusal(node: Node, path: str) -> str:
+    """The body of a 503, or else nothing."""
+    try:
+        urllib.request.urlopen(node.url + path, timeout=PATIENCE).close()
+    except urllib.error.HTTPError as error:
+        return error.read().decode() if error.code == 503 else ""
+    except OSError:
+        pass
+    return ""
+
+
+def restore_at_level(binary: Path, level: int, folder: Path) -> list[str]:
+    """The options with which a node of 0.7.0 creates an empty cluster at this level, which is that of its backup."""
     backup = folder / "empty.backup"
-    with Cluster(1, binary, folder / "empty") as empty:
-        level = empty.ask("/v1/admin/upgrade")["level"] - levels_behind
-        with urllib.request.urlopen(f"{empty.endpoints}/v1/admin/backup?level={level}", timeout=PATIENCE) as response:
-            backup.write_bytes(response.read())
+    with (
+        Cluster(1, binary, folder / "empty") as empty,
+        urllib.request.urlopen(f"{empty.endpoints}/v1/admin/backup?level={level}", timeout=PATIENCE) as response,
+    ):
+        backup.write_bytes(response.read())
     return [f"--restore={backup}", "--holders-are-dead"]
 
 

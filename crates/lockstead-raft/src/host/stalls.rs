@@ -22,6 +22,8 @@ type DrawStall = dyn Fn(StallPoint) -> Option<Duration> + Send + Sync;
 pub enum StallPoint {
     /// Any step of a task that was woken.
     Wakeup,
+    /// A new leader's raise of older data to the floor.
+    Raise,
     /// The leader's decision of a round.
     Decision,
     /// The proposal of that round's entry.

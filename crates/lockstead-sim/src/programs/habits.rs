@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lockstead_core::{Level, LockKey, Share};
+use lockstead_core::{LockKey, Share};
 
 use super::caller::{Caller, Manner, Order};
 use crate::judge::{Ending, Intent, Request};
@@ -159,15 +159,12 @@ impl Caller {
     fn contended_order(&self, delay_ms: u64) -> Order {
         let common = self.common_locks();
         let mut request = Request { locks: common[..1].to_vec(), delay_ms, ..Request::default() };
-        // A node may learn of an upgrade late, and rightly refuse these terms until then.
-        if self.judge.lock().table_at(0).level() > Level::ONE {
-            match self.dice.within(1..=8) {
-                1 => request.share = Share::SHARED,
-                2 => request.share = Share::semaphore(1, 2).expect("within the limit"),
-                3 => request.locks = common[..2].to_vec(),
-                4 => request.pool = common[..2].to_vec(),
-                _ => {}
-            }
+        match self.dice.within(1..=8) {
+            1 => request.share = Share::SHARED,
+            2 => request.share = Share::semaphore(1, 2).expect("within the limit"),
+            3 => request.locks = common[..2].to_vec(),
+            4 => request.pool = common[..2].to_vec(),
+            _ => {}
         }
         // A node sorts the names of one hold.
         request.locks.sort();

@@ -7,6 +7,7 @@ mod clocks;
 mod common_faults;
 mod elections;
 mod failovers;
+mod floor;
 mod founding;
 mod half_changes;
 mod health;

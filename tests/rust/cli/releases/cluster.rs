@@ -8,6 +8,7 @@ use std::sync::Arc;
 use lockstead_chaos::cluster::Links;
 use lockstead_chaos::cluster::node::Launch;
 use lockstead_chaos::http::{Answer, Conn, request_with};
+use lockstead_core::Level;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -41,6 +42,7 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
             assert!(node.output().contains("elections after 1500 ms"), "{}", node.output());
         }
         cluster.replay(&json!({"path": "/v1/admin/leader", "body": {"to": 1}, "status": 200, "answer": {"leader": 1}}));
+        cluster.replay(&json!({"path": "/v1/admin/upgrade", "status": 200, "answer": {"level": Level::FLOOR.0}}));
         let first = &cluster.nodes[0];
         for (path, jobs) in job_lists(&recorded) {
             assert_same_jobs(jobs, &cluster.ask(first, "GET", path, &Value::Null).body);

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
 use lockstead_core::name::PROBE_NAME;
-use lockstead_core::{Caller, Get, LockKey, LockName, Op};
+use lockstead_core::{Caller, Get, Level, LockKey, LockName, Op};
 use tokio::time::{Instant, sleep};
 
 use super::Health;
@@ -53,6 +53,7 @@ impl Health {
             // Founding is reported only if there is a leader. Without one, this node can't know whether enough founders
             // vote by now.
             Some(_) if self.node.is_being_founded() => return Err(NotReady::Founding),
+            Some(_) if self.node.level() < Level::FLOOR => return Err(NotReady::BelowFloor),
             Some(_) if is_decided && start_point.is_some() => {}
             _ => return Err(NotReady::NoLeader),
         }

@@ -61,7 +61,7 @@ pub(crate) fn run(data_dir: &Path, asked: Option<NodeId>) -> Result<(), OpenErro
     }
     tracing::info!(
         target: LOG,
-        "moved the data of an older version into {}. Once all nodes run this version, run `lockstead upgrade finish`",
+        "moved the data of an older version into {}",
         own_dir.display()
     );
     Ok(())

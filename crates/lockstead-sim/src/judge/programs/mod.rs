@@ -10,8 +10,6 @@ mod orphans;
 
 use std::collections::BTreeMap;
 
-use lockstead_core::Level;
-
 use self::beliefs::Belief;
 pub(crate) use self::beliefs::Claimant;
 pub(crate) use self::calls::Acquiring;
@@ -62,7 +60,7 @@ impl Judge {
     pub(crate) fn register_for_program(&mut self, mut request: Request, intent: Intent) -> Serial {
         request.facts.ttls.push(ttl(intent.ttl_ms));
         let serial = self.register(request);
-        let fate = Fate::new(intent, self.term(), self.table().level() >= Level::FOUR);
+        let fate = Fate::new(intent, self.term());
         self.programs.intents.insert(serial, intent);
         self.programs.fates.insert(serial, fate);
         serial

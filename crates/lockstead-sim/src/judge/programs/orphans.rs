@@ -23,7 +23,6 @@ pub(crate) enum Ending {
 pub(super) struct Fate {
     /// The term in which it was made.
     term: u64,
-    can_be_cancelled: bool,
     ended_at: Option<u64>,
     granted_at: u64,
     /// The hold that its caller has used, and how that has ended.
@@ -37,18 +36,9 @@ pub(super) struct Fate {
 }
 
 impl Fate {
-    pub(super) fn new(intent: Intent, term: u64, can_be_cancelled: bool) -> Self {
+    pub(super) fn new(intent: Intent, term: u64) -> Self {
         let may_stay = intent.is_repeatable;
-        Self {
-            term,
-            can_be_cancelled,
-            ended_at: None,
-            granted_at: 0,
-            used: None,
-            released: None,
-            uncancelled: None,
-            may_stay,
-        }
+        Self { term, ended_at: None, granted_at: 0, used: None, released: None, uncancelled: None, may_stay }
     }
 
     pub(super) fn end_use(&mut self) {
@@ -81,7 +71,7 @@ impl Programs {
     pub(in crate::judge) fn note_grant(&mut self, hold: &Hold, term: u64) {
         if let Some(fate) = self.fates.get_mut(&serial_of(&hold.metadata)) {
             fate.granted_at = now();
-            fate.uncancelled = (term != fate.term || !fate.can_be_cancelled).then_some(hold.fence);
+            fate.uncancelled = (term != fate.term).then_some(hold.fence);
         }
     }
 

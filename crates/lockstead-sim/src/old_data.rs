@@ -1,0 +1,43 @@
+//! A cluster whose data is of level 1, which its first leader raises while nodes die.
+//!
+//! A sole founder would raise the level before any fault or follower could interfere. So it stalls until the others have
+//! joined. Meanwhile it acts as a leader of 0.5 to 0.7 whose cluster has never finished its upgrade.
+
+use lockstead_core::Level;
+use lockstead_raft::sim::StallPoint;
+
+use crate::faults::{self, Damage};
+use crate::script::until;
+use crate::tally::Rare;
+use crate::trace::count;
+use crate::world::{Death, World, sleep_ms};
+
+/// Longer than any founding takes.
+const STALL_MS: u64 = 3_600_000;
+
+/// Keeps the next leader on this machine from raising the level, until its process ends.
+pub(crate) fn stall_raise(world: &World, number: usize) {
+    *world.machine(number).next_stall.lock().unwrap() = Some((StallPoint::Raise, STALL_MS));
+}
+
+/// Restarts all nodes, and then strikes each new leader at about the time of its raise.
+pub(crate) async fn raise_under_faults(world: &World) {
+    let (dice, all) = (&world.dice, faults::voters(world));
+    let is_raised = || world.judge.lock().table().level() >= Level::FLOOR;
+    let mut victims = all.clone();
+    for _ in 0..dice.within(1..=4) {
+        let mut damage = Damage::default();
+        damage.stop(world, &victims, dice.pick(&[Death::Kill, Death::PowerCut]));
+        sleep_ms(dice.magnitude(1..=3_000)).await;
+        damage.undo(world);
+
+        until(|| world.leader().is_some()).await;
+        sleep_ms(dice.magnitude(1..=100)).await;
+        if is_raised() {
+            break;
+        }
+        count(Rare::RaiseUnderWay);
+        victims = if dice.percent(30) { all.clone() } else { world.leader().into_iter().collect() };
+    }
+    until(is_raised).await;
+}
