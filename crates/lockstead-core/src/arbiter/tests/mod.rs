@@ -60,7 +60,7 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 
 /// An arbiter with its table and clocks, driven by lines of text:
 ///
-/// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS`, `level N` before anything else
+/// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
 /// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= seq= unless-done continued]`, owner `-` for none; `LOCK` may
 ///   be several, as in `K+L`, or a pool, as in `L|K`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing= cron= at=MS]`;
@@ -121,7 +121,7 @@ fn check_ranked(script: &str, rank: fn(&Request) -> Rank) {
         // Expiry, ticks and restating start from the applied table, so they come later while it lags.
         // The end of a hold-off is logged again until that table has it.
         let is_held_off = world.lag.table.as_ref().is_some_and(|table| table.hold_off_end().is_some());
-        if is_held_off || ["time", "tick", "level", "upto="].iter().any(|word| line.contains(word)) {
+        if is_held_off || ["time", "tick", "upto="].iter().any(|word| line.contains(word)) {
             world.run("lag 0");
         }
         world.run("lag 1000");
@@ -129,7 +129,7 @@ fn check_ranked(script: &str, rank: fn(&Request) -> Rank) {
 }
 
 fn check_with(script: &str, before_line: impl Fn(&mut Script, &str)) {
-    let mut world = Script::new(7, Limits::default(), &Residue::default());
+    let mut world = Script::default();
     let mut printed = String::new();
     for line in script.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('>')) {
         before_line(&mut world, line);
@@ -304,15 +304,11 @@ impl Script {
             }
             "hold-off" => {
                 let no_grant_before = LeaseTime(words[1].parse().unwrap());
-                self.table = Table::from_residue(&Residue { no_grant_before, ..Residue::default() });
-            }
-            "level" => {
-                let level = Level(words[1].parse().unwrap());
-                self.table = Table::from_residue(&Residue { level, ..self.table.residue() });
+                self.table = Table::from_residue(&Residue { no_grant_before, ..empty_residue() });
             }
             "fence" => {
                 let last_fence = Fence(words[1].parse().unwrap());
-                self.table = Table::from_residue(&Residue { last_fence, ..Residue::default() });
+                self.table = Table::from_residue(&Residue { last_fence, ..empty_residue() });
             }
             "time" => {
                 self.now_ms = words[1].parse().unwrap();
@@ -497,10 +493,12 @@ fn settle(script: &mut Script) -> (Vec<Outcome>, usize) {
     (outcomes, batches)
 }
 
-fn at_level_2() -> Script {
-    Script::new(7, Limits::default(), &Residue { level: Level::TWO, ..Residue::default() })
+fn empty_residue() -> Residue {
+    Residue { level: Level::NEWEST, ..Residue::default() }
 }
 
-fn at_level_4() -> Script {
-    Script::new(7, Limits::default(), &Residue { level: Level::FOUR, ..Residue::default() })
+impl Default for Script {
+    fn default() -> Self {
+        Self::new(7, Limits::default(), &empty_residue())
+    }
 }

@@ -60,7 +60,7 @@ struct World {
 
 impl World {
     fn after(steps: &[Step]) -> Self {
-        let script = Script::new(7, Limits::default(), &Residue { level: Level::NEWEST, ..Residue::default() });
+        let script = Script::default();
         let (owed, changes) = (Vec::new(), vec![10]);
         let mut world = Self { script, requests: 0, every: 10, is_paused: false, owed, changes, may_owe_more: false };
         world.ask("declare", 10);

@@ -111,7 +111,7 @@ impl Model {
                 assert!(hold.cooldown.is_none(), "a cooldown was renewed");
                 Record::Hold(Hold { ttl, deadline, ..hold.clone() })
             }
-            // The rules for jobs know the records of level 2.
+            // The rules for jobs know only the plain record.
             Record::NotedJob(parts) => Record::Job(Box::new(Job { notes: parts.1, ..parts.0 })),
             Record::ExtendedJob(parts) => Record::Job(Box::new(Job::from_parts(parts.0, parts.1, parts.2))),
             Record::EndTime(_) | Record::BrokenBy(_) | Record::EndedBy(_) => return,
@@ -224,8 +224,8 @@ struct World {
 }
 
 impl World {
-    fn new(limits: Limits, level: Level) -> Self {
-        let script = Script::new(7, limits, &Residue { level, ..Residue::default() });
+    fn new(limits: Limits) -> Self {
+        let script = Script::new(7, limits, &empty_residue());
         Self { script, model: Model::default(), submitted: 0, ops: BTreeMap::new(), cancelled: BTreeSet::new() }
     }
 
@@ -391,15 +391,10 @@ fn limits() -> impl Strategy<Value = Limits> {
     )
 }
 
-/// A cluster of level 1 refuses swaps and jobs, and writes its log in the older format.
-fn level() -> impl Strategy<Value = Level> {
-    prop_oneof![2 => Just(Level::NEWEST), 1 => Just(Level::TWO), 1 => Just(Level::ONE)]
-}
-
 #[test]
 fn no_history_breaks_the_promises_of_a_lock() {
-    check_random(600, &(limits(), level(), prop::collection::vec(step(), 1..170)), |(limits, level, steps)| {
-        let mut world = World::new(limits, level);
+    check_random(600, &(limits(), prop::collection::vec(step(), 1..170)), |(limits, steps)| {
+        let mut world = World::new(limits);
         for step in steps {
             match step {
                 Step::Submit(line) => world.submit(&line),
@@ -418,42 +413,38 @@ fn a_refused_round_with_cancels_and_arrivals_meanwhile_is_as_if_it_never_was() {
     let before = prop::collection::vec(step(), 1..80);
     let (decided, meanwhile) = (prop::collection::vec(request(), 1..10), prop::collection::vec(request(), 0..4));
     let cancels = prop::collection::vec(0_u64..16, 0..6);
-    check_random(
-        600,
-        &(level(), before, decided, meanwhile, cancels),
-        |(level, before, decided, meanwhile, cancels)| {
-            let mut outcomes = Vec::new();
-            let restating = Some(Restating { upto: u64::MAX, bytes_max: 150 });
-            for refused in [true, false] {
-                let mut world = World::new(Limits { locks_max: 3, ..Limits::default() }, level);
-                for step in &before {
-                    match step {
-                        Step::Submit(line) => world.submit(line),
-                        Step::Pass(ms) => world.script.now_ms += ms,
-                        Step::Cancel(newest) => world.cancel(*newest),
-                        Step::Go(_, restating) => world.go(0, *restating),
-                        Step::Lag(batches) => drop(world.script.run(&format!("lag {batches}"))),
-                    }
+    check_random(600, &(before, decided, meanwhile, cancels), |(before, decided, meanwhile, cancels)| {
+        let mut outcomes = Vec::new();
+        let restating = Some(Restating { upto: u64::MAX, bytes_max: 150 });
+        for refused in [true, false] {
+            let mut world = World::new(Limits { locks_max: 3, ..Limits::default() });
+            for step in &before {
+                match step {
+                    Step::Submit(line) => world.submit(line),
+                    Step::Pass(ms) => world.script.now_ms += ms,
+                    Step::Cancel(newest) => world.cancel(*newest),
+                    Step::Go(_, restating) => world.go(0, *restating),
+                    Step::Lag(batches) => drop(world.script.run(&format!("lag {batches}"))),
                 }
-                for line in &decided {
-                    world.submit(line);
-                }
-                if refused {
-                    world.script.decide(false, restating);
-                }
-                for line in &meanwhile {
-                    world.submit(line);
-                }
-                for newest in &cancels {
-                    world.cancel(*newest);
-                }
-                if refused {
-                    world.script.run("refuse");
-                }
-                let printed = world.script.decide(false, restating);
-                outcomes.push((printed, memory(&world.script.arbiter)));
             }
-            assert_eq!(outcomes[0], outcomes[1]);
-        },
-    );
+            for line in &decided {
+                world.submit(line);
+            }
+            if refused {
+                world.script.decide(false, restating);
+            }
+            for line in &meanwhile {
+                world.submit(line);
+            }
+            for newest in &cancels {
+                world.cancel(*newest);
+            }
+            if refused {
+                world.script.run("refuse");
+            }
+            let printed = world.script.decide(false, restating);
+            outcomes.push((printed, memory(&world.script.arbiter)));
+        }
+        assert_eq!(outcomes[0], outcomes[1]);
+    });
 }

@@ -316,7 +316,7 @@ fn an_owner_renews_its_own_hold_which_never_ends_sooner_for_it() {
          4 acquire A L ttl=1000
          5 giveback L #1
          go
-         > log L#1 until 2500
+         > log #1 for 1000 until 2500
          > 4 granted #1 ttl=1000 left=1000 renewed *
          > 5 GaveBack",
     );
@@ -390,7 +390,7 @@ fn a_nested_acquire_of_the_same_process_keeps_the_labels() {
          3 acquire A L labels=pid:7
          4 get L
          go
-         > log L#1 until 1100
+         > log #1 for 1000 until 1100
          > 3 granted #1 ttl=1000 left=1000 renewed *
          > 4 got [#1 A left=1000 web 7 report] waiting []",
     );

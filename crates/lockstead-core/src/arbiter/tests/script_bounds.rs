@@ -47,7 +47,7 @@ fn a_full_cluster_drops_what_has_expired_before_it_refuses() {
 
 /// What the hold of a lock takes, if its name has one letter and it was granted for 1 s in the first seconds.
 fn hold_bytes() -> u64 {
-    let mut script = Script::new(7, Limits::default(), &Residue::default());
+    let mut script = Script::default();
     script.run("1 acquire - L");
     script.run("go");
     script.table.live_bytes()
@@ -73,7 +73,7 @@ fn a_hold_has_to_fit_beside_all_others_to_the_byte_but_renewals_always_work() {
          7 acquire - LL
          8 acquire - N
          go
-         > log L#1 until 60000, M#2 Released, N#3 until 1000
+         > log #1 for 60000 until 60000, M#2 Released, N#3 until 1000
          > 5 renewed #1 ttl=60000 left=60000 *
          > 6 Released *
          > 7 Bytes limit {two} current {one}
@@ -265,7 +265,7 @@ fn the_last_fence_is_a_limit() {
 
 #[test]
 fn close_names_every_request_not_yet_answered() {
-    let mut script = Script::new(7, Limits::default(), &Residue::default());
+    let mut script = Script::default();
     for line in ["1 acquire - L", "2 acquire - L wait=5000", "3 acquire - L wait=5000 rid=R", "go"] {
         script.run(line);
     }
@@ -291,7 +291,7 @@ fn decide_all(script: &mut Script) -> Vec<usize> {
 
 #[test]
 fn a_round_is_cut_once_its_batch_is_full() {
-    let mut script = Script::new(7, Limits { batch_full_bytes: 1_000, ..Limits::default() }, &Residue::default());
+    let mut script = Script::new(7, Limits { batch_full_bytes: 1_000, ..Limits::default() }, &empty_residue());
     for number in 1..=200 {
         script.run(&format!("{number} acquire - lock-{number:03}"));
     }
@@ -314,7 +314,7 @@ fn a_round_is_cut_once_its_batch_is_full() {
 #[test]
 fn expiries_and_waits_cut_by_a_full_batch_go_on_in_the_next() {
     let limits = Limits { batch_full_bytes: 300, ..Limits::default() };
-    let mut script = Script::new(7, limits, &Residue::default());
+    let mut script = Script::new(7, limits, &empty_residue());
     for number in 1..=60 {
         script.run(&format!("{number} acquire - lock-{number:03} ttl=1000"));
         script.run(&format!("{} acquire - lock-{number:03} ttl=90000 wait={}", 1_000 + number, 1_000 + number % 2));
@@ -334,7 +334,7 @@ fn expiries_and_waits_cut_by_a_full_batch_go_on_in_the_next() {
 #[test]
 fn a_lock_with_more_expired_holds_than_a_batch_takes_is_freed_over_several() {
     // No lock has so many yet; shared holds will.
-    let mut script = Script::new(7, Limits::default(), &Residue::default());
+    let mut script = Script::default();
     let name = "n".repeat(1_000);
     script.run(&format!("1 acquire - {name}"));
     script.run("go");
@@ -471,7 +471,7 @@ fn a_waiter_that_leaves_before_its_postponed_grant_is_passed_by() {
 
 #[test]
 fn five_thousand_waiters_of_one_lock_are_served_one_batch_each_in_order() {
-    let mut script = Script::new(7, Limits::default(), &Residue::default());
+    let mut script = Script::default();
     script.run("1 acquire - L");
     for number in 2..=5_001 {
         script.run(&format!("{number} acquire o{number} L wait=300000 rid=R{number}"));
@@ -490,7 +490,7 @@ fn five_thousand_waiters_of_one_lock_are_served_one_batch_each_in_order() {
 #[test]
 fn an_expired_lock_goes_to_its_waiter_however_many_requests_fill_the_batches() {
     let limits = Limits { batch_full_bytes: 1_000, ..Limits::default() };
-    let mut world = Script::new(7, limits, &Residue::default());
+    let mut world = Script::new(7, limits, &empty_residue());
     world.run("1 acquire - L ttl=1000");
     world.run("2 acquire - L ttl=1000 wait=60000");
     for number in 3..=60 {
@@ -510,7 +510,7 @@ fn an_expired_lock_goes_to_its_waiter_however_many_requests_fill_the_batches() {
 
 #[test]
 fn a_lock_for_which_nobody_waits_any_more_is_not_kept_in_mind_during_a_hold_off() {
-    let mut world = Script::new(7, Limits::default(), &Residue::default());
+    let mut world = Script::default();
     world.run("hold-off 60000");
     for line in ["1 acquire - L wait=1000", "2 acquire - M wait=5000", "3 acquire - N wait=5000 ends=1000", "go"] {
         world.run(line);

@@ -5,8 +5,7 @@ use super::*;
 #[test]
 fn a_cancel_gives_the_hold_back_whatever_its_claim_and_refuses_later_copies() {
     check(
-        "level 4
-         1 acquire - K rid=R delay=500
+        "1 acquire - K rid=R delay=500
          2 acquire - K rid=R
          3 acquire - K wait=900
          go
@@ -28,8 +27,7 @@ fn a_cancel_gives_the_hold_back_whatever_its_claim_and_refuses_later_copies() {
 #[test]
 fn the_kept_hold_an_owners_hold_and_a_cooldown_stay() {
     check(
-        "level 4
-         1 acquire - K rid=R ttl=9000
+        "1 acquire - K rid=R ttl=9000
          2 acquire A L rid=S ttl=9000
          3 acquire - M rid=T delay=500
          go
@@ -60,8 +58,7 @@ fn the_kept_hold_an_owners_hold_and_a_cooldown_stay() {
 #[test]
 fn a_cancel_ends_a_wait_and_a_kept_place() {
     check(
-        "level 4
-         1 acquire - K shared
+        "1 acquire - K shared
          2 acquire A K wait=900 rid=R
          3 acquire - K+L rid=S continued
          4 acquire - K shared wait=900
@@ -83,7 +80,7 @@ fn a_cancel_ends_a_wait_and_a_kept_place() {
 
 #[test]
 fn another_key_cancels_nothing_now_or_in_advance() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     for line in ["1 key one new 1 acquire:*", "2 key other new 2 acquire:*", "3 key narrow new 3 acquire:K", "go"] {
         script.run(line);
     }
@@ -100,8 +97,7 @@ fn another_key_cancels_nothing_now_or_in_advance() {
 #[test]
 fn an_id_is_refused_for_two_minutes_and_not_after_a_round_that_was_taken_back() {
     check(
-        "level 4
-         1 cancel K rid=R
+        "1 cancel K rid=R
          2 cancel L rid=S
          decide
          > 1 CancelNoted
@@ -127,7 +123,7 @@ fn an_id_is_refused_for_two_minutes_and_not_after_a_round_that_was_taken_back() 
 
 #[test]
 fn a_flood_of_cancels_pushes_out_the_oldest() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     for number in 0..=250_000 {
         script.run(&format!("{number} cancel K rid={number}"));
     }
@@ -135,16 +131,4 @@ fn a_flood_of_cancels_pushes_out_the_oldest() {
     script.run("250001 acquire - K rid=1");
     script.run("250002 acquire - K rid=0");
     assert!(matches!(settle(&mut script).0[..], [Outcome::Cancelled, Outcome::Granted(_)]));
-}
-
-#[test]
-fn an_older_cluster_refuses_cancels_and_polls() {
-    check(
-        "level 3
-         1 cancel K rid=R
-         2 acquire - K rid=S continued
-         go
-         > 1 NeedsUpgrade
-         > 2 NeedsUpgrade",
-    );
 }

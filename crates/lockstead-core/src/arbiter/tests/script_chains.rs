@@ -7,7 +7,7 @@ use crate::keys::Readable;
 /// Plays lines such as `p holds A shared`, `p waits A`, or any line of a script. `p` is the label `pid`, and may be followed
 /// by further labels, as in `p,standby:true`.
 fn play(lines: &str) -> Script {
-    let mut script = Script::new(7, Limits::default(), &Residue { level: Level::NEWEST, ..Residue::default() });
+    let mut script = Script::default();
     for (number, line) in (1..).zip(lines.split(';')) {
         let acquire = |(pid, what): (&str, &str)| {
             format!("{number} acquire - {what} ttl=900000 wait=300000 labels=host:h,pid:{}", pid.trim())

@@ -4,7 +4,7 @@ use super::*;
 
 /// The fault that is found in the decision on `last`, after these lines. With `fence_lead`, its fencing tokens still rise.
 fn fault(applied: &str, in_flight: &str, last: &str, fence_lead: u64) -> Option<String> {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     script.run(&format!("1 {applied}"));
     settle(&mut script);
     let decide = |script: &mut Script, line: String| {

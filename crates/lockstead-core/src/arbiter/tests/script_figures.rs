@@ -13,8 +13,8 @@ struct Played {
     ends: Vec<Event>,
 }
 
-fn play(level: Level, lines: &str) -> Played {
-    let script = Script::new(7, Limits::default(), &Residue { level, ..Residue::default() });
+fn play(lines: &str) -> Played {
+    let script = Script::default();
     let mut played = Played { script, contention: Contention::new(LocalTime(0)), waits_ms: vec![], ends: vec![] };
     for line in lines.split(';') {
         let Played { script, contention, waits_ms, ends } = &mut played;
@@ -34,7 +34,7 @@ fn play(level: Level, lines: &str) -> Played {
 
 /// The locks of `top`, each with its time waited, time held, refusals, expiries and holds.
 fn top(lines: &str) -> Vec<String> {
-    let Played { script: Script { arbiter, table, now_ms, .. }, mut contention, .. } = play(Level::NEWEST, lines);
+    let Played { script: Script { arbiter, table, now_ms, .. }, mut contention, .. } = play(lines);
     let survey = arbiter.survey(&table, LocalTime(now_ms), WallTime(WALL_START_MS + now_ms));
     let ask = TopAsk { readable: Readable::default(), prefix: String::new(), window_ms: 900_000, count: 10 };
     let top = contention.recent(LocalTime(now_ms), ask.window_ms, &table, survey).top(&ask);
@@ -52,7 +52,7 @@ const LONG_WAIT: &str = "1 acquire - L; 2 acquire - L wait=500 rid=a continued; 
 
 #[test]
 fn a_wait_counts_once_and_whole() {
-    let played = play(Level::NEWEST, &format!("{LONG_WAIT}; time 750; 6 release L #2"));
+    let played = play(&format!("{LONG_WAIT}; time 750; 6 release L #2"));
     assert_eq!(played.waits_ms, [0, 700]);
     assert_eq!(played.ends.iter().map(|end| end.hold.waited_ms).collect::<Vec<_>>(), [0, 700]);
     assert_eq!(top(&format!("{LONG_WAIT}; time 750")), ["L [700, 750, 0, 0, 2]"]);
@@ -65,7 +65,7 @@ fn waits_in_vain_count_and_those_of_standbys_do_not() {
                  7 acquire - K+L; time 100; time 300; cancel 3; time 400";
     assert_eq!(top(lines), ["L [800, 400, 2, 0, 1]"]);
     let standby = "1 acquire - L; 2 acquire - L wait=900 labels=standby:true; time 300; 3 release L #1";
-    assert_eq!(play(Level::NEWEST, standby).waits_ms, [0]);
+    assert_eq!(play(standby).waits_ms, [0]);
 }
 
 #[test]
@@ -83,19 +83,16 @@ fn a_hold_counts_once_however_it_ends() {
 }
 
 #[test]
-fn a_result_and_a_wait_are_logged_only_from_level_4_on() {
+fn a_result_and_a_wait_are_logged() {
     let lines = "1 acquire - L; 2 acquire - L wait=900; time 5; 3 release L #1 result=done; 4 release L #2 result=3";
-    let logged = |level| -> Vec<_> {
-        let ends = play(level, lines).ends.into_iter();
-        ends.map(|end| (end.hold.waited_ms, end.details.and_then(|details| details.result))).collect()
-    };
-    assert_eq!(logged(Level::FOUR), [(0, Some(RunResult::Done)), (5, Some(RunResult::FailedAs(Failure::Exit(3))))]);
-    assert_eq!(logged(Level::THREE), [(0, None), (0, None)]);
+    let ends = play(lines).ends.into_iter();
+    let logged: Vec<_> = ends.map(|end| (end.hold.waited_ms, end.details.and_then(|details| details.result))).collect();
+    assert_eq!(logged, [(0, Some(RunResult::Done)), (5, Some(RunResult::FailedAs(Failure::Exit(3))))]);
 }
 
 #[test]
 fn an_end_has_the_fingerprint_of_the_token_that_its_holder_had() {
-    let played = play(Level::NEWEST, "1 acquire - A delay=100; 2 acquire - B; 3 release B #2; time 1000");
+    let played = play("1 acquire - A delay=100; 2 acquire - B; 3 release B #2; time 1000");
     let tokens = [2, 1].map(|fence| played.script.tokens[&fence]);
     assert_eq!(played.ends.iter().map(|end| end.hold.token).collect::<Vec<_>>(), tokens.map(Token::fingerprint));
     assert!(tokens.iter().all(|token| token.fingerprint() != *token && token.fingerprint().0[4..] == [0; 12]));
@@ -103,7 +100,7 @@ fn an_end_has_the_fingerprint_of_the_token_that_its_holder_had() {
 
 /// Each prefix with its holds, its longest hold, its waiters and its longest wait. Pages of any size must give the same.
 fn census(prefixes: &[&str], lines: &str) -> Vec<String> {
-    let Script { arbiter, table, now_ms, .. } = play(Level::NEWEST, lines).script;
+    let Script { arbiter, table, now_ms, .. } = play(lines).script;
     let prefixes = Prefixes::new(prefixes.iter().map(ToString::to_string).collect());
     let [whole, paged @ ..] = [100, 1, 2, 3].map(|page_holds| {
         let mut censuses = arbiter.census(&prefixes, LocalTime(now_ms));

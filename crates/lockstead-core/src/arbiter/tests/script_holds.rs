@@ -79,14 +79,14 @@ fn renewals_around_the_deadline() {
          time 999
          2 renew L #1 ttl=1000
          go
-         > log L#1 until 1999
+         > log #1 for 1000 until 1999
          > 2 renewed #1 ttl=1000 left=1000 *
          time 1998
          3 renew L A ttl=500
          4 renew L B ttl=500
          5 renew L #bad
          go
-         > log L#1 until 2498
+         > log #1 for 500 until 2498
          > 3 renewed #1 ttl=500 left=500 *
          > 4 NotHolder
          > 5 NotHolder
@@ -113,7 +113,7 @@ fn a_renewal_that_would_end_no_later_than_the_hold_changes_nothing() {
          2 renew L #1 ttl=60000
          3 renew L #1 ttl=3000
          go
-         > log L#1 until 60100
+         > log #1 for 60000 until 60100
          > 2 renewed #1 ttl=60000 left=60000 *
          > 3 renewed #1 ttl=60000 left=60000
          time 57100
@@ -123,7 +123,7 @@ fn a_renewal_that_would_end_no_later_than_the_hold_changes_nothing() {
          time 57101
          5 renew L #1 ttl=3000
          go
-         > log L#1 until 60101
+         > log #1 for 3000 until 60101
          > 5 renewed #1 ttl=3000 left=3000 *",
     );
 }
@@ -138,12 +138,12 @@ fn a_renewal_without_a_ttl_keeps_that_of_the_hold() {
          time 3590000
          2 renew L #1
          go
-         > log L#1 until 7190000
+         > log #1 for 3600000 until 7190000
          > 2 renewed #1 ttl=3600000 left=3600000 *
          time 3590001
          3 renew L A
          go
-         > log L#1 until 7190001
+         > log #1 for 3600000 until 7190001
          > 3 renewed #1 ttl=3600000 left=3600000 *",
     );
 }
@@ -326,7 +326,7 @@ fn a_hold_outlasts_its_ttl_by_what_clocks_may_drift_in_its_wait_and_still_takes_
          > 2 granted #2 ttl=1000 left=1000 fresh waited=100000 *
          3 renew L #2 ttl=1500
          go
-         > log L#2 until 101900
+         > log #2 for 1500 until 101900
          > 3 renewed #2 ttl=1500 left=1500 *
          4 break L #2
          go

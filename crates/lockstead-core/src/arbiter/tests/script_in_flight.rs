@@ -9,8 +9,7 @@ fn check(script: &str) {
 #[test]
 fn a_waiter_for_two_locks_does_not_get_one_that_was_granted_in_flight() {
     check(
-        "level 2
-         1 acquire - A shared
+        "1 acquire - A shared
          go
          > log A#1 until 1000
          > 1 granted #1 ttl=1000 left=1000 fresh *
@@ -45,7 +44,7 @@ fn the_sweep_ends_no_hold_that_was_renewed_or_ended_in_flight() {
          time 999
          3 renew K #1
          go
-         > log K#1 until 1999
+         > log #1 for 1000 until 1999
          > 3 renewed #1 ttl=1000 left=1000 *
          time 1000
          go
@@ -81,7 +80,7 @@ fn restating_goes_on_behind_what_is_in_flight() {
 
 #[test]
 fn entries_are_forgotten_although_some_are_always_in_flight() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     script.run("lag 4");
     for number in 1..200 {
         script.run(&format!("{number} acquire - L{number}"));

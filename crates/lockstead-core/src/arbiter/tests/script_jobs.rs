@@ -12,8 +12,7 @@ use crate::jobs::{JOBS_BYTES_MAX, Jobs, RECORD_BYTES_MAX, Span};
 #[test]
 fn a_success_ends_the_waits_for_its_period_and_a_later_period_is_served() {
     check(
-        "level 2
-         1 acquire - J period=1
+        "1 acquire - J period=1
          2 acquire - J period=2 wait=5000
          3 acquire - J period=1 wait=5000
          4 acquire - J period=2
@@ -35,8 +34,7 @@ fn a_success_ends_the_waits_for_its_period_and_a_later_period_is_served() {
 #[test]
 fn of_the_runs_that_wait_in_a_row_the_latest_period_goes_first() {
     check(
-        "level 2
-         1 acquire - J period=1
+        "1 acquire - J period=1
          2 acquire - J period=2 wait=5000
          3 acquire - J period=3 wait=5000
          4 acquire - J period=3 wait=5000
@@ -61,34 +59,9 @@ fn of_the_runs_that_wait_in_a_row_the_latest_period_goes_first() {
 }
 
 #[test]
-fn at_level_3_a_pause_excuses_nothing_after_a_run_that_has_not_succeeded() {
-    check(
-        "level 3
-         1 acquire - J period=0 ttl=9000
-         2 declare - K period=0
-         3 pause J
-         4 pause K
-         go
-         > log job J #1/-/- done=-, J#1 until 9000, job K #0/-/- done=- after=0, job J #1/-/- done=- paused, job K #0/-/- done=- paused after=0
-         > 1 granted #1 ttl=9000 left=9000 fresh *
-         > 2 JobChanged *
-         > 3 JobChanged *
-         > 4 JobChanged *
-         time 5000
-         5 resume J
-         6 resume K
-         go
-         > log job J #1/-/- done=-, job K #0/-/- done=- after=5
-         > 5 JobChanged *
-         > 6 JobChanged *",
-    );
-}
-
-#[test]
 fn a_run_that_fails_expires_or_is_broken_is_one_failure_and_may_be_repeated() {
     check(
-        "level 2
-         1 acquire - J period=1
+        "1 acquire - J period=1
          2 acquire - J period=1 wait=5000 delay=100
          3 acquire - J period=1 wait=5000
          4 acquire - J period=1 wait=5000
@@ -104,16 +77,16 @@ fn a_run_that_fails_expires_or_is_broken_is_one_failure_and_may_be_repeated() {
          6 release J #2 result=done
          7 acquire - J period=1
          go
-         > log job J #2/-/#2 done=-, J#2 expired until 1100
+         > log job J #2/-/#2 done=- Expired, J#2 expired until 1100
          > 6 NotHolder
          > 7 held by [#2 - expired left=100] queue=2
          time 1100
          go
-         > log J#2 Expired, job J #3/-/#2 done=-, J#3 until 2109
+         > log J#2 Expired, job J #3/-/#2 done=- Expired, J#3 until 2109
          > 3 granted #3 ttl=1000 left=1000 fresh waited=1100 *
          8 break J #3 dead
          go
-         > log job J #3/-/#3 done=-, J#3 broken until 2109, J#3 Broken, job J #4/-/#3 done=-, J#4 until 2109
+         > log job J #3/-/#3 done=- Broken, J#3 broken until 2109, J#3 Broken, job J #4/-/#3 done=- Broken, J#4 until 2109
          > 8 broke #3 left=0 *
          > 4 granted #4 ttl=1000 left=1000 fresh waited=1100 *
          9 release J #4
@@ -124,7 +97,7 @@ fn a_run_that_fails_expires_or_is_broken_is_one_failure_and_may_be_repeated() {
          > 10 granted #5 ttl=1000 left=1000 fresh *
          11 release J #5 result=done
          go
-         > log J#5 Released
+         > log J#5 Released [Result(Done)]
          > 11 Released *",
     );
 }
@@ -132,8 +105,7 @@ fn a_run_that_fails_expires_or_is_broken_is_one_failure_and_may_be_repeated() {
 #[test]
 fn a_retry_is_matched_first_and_only_with_its_own_period() {
     check(
-        "level 2
-         1 acquire - J period=1 rid=R
+        "1 acquire - J period=1 rid=R
          2 acquire - J period=2 rid=S wait=5000
          3 acquire - J period=1 rid=R zone=Other
          4 acquire - J period=2 rid=R
@@ -152,8 +124,7 @@ fn a_retry_is_matched_first_and_only_with_its_own_period() {
 #[test]
 fn mistakes_are_refused_until_an_operator_resets_or_forgets_the_job() {
     check(
-        r#"level 2
-         limits jobs=1
+        r#"limits jobs=1
          1 acquire - J period=61
          2 acquire - K period=1
          3 job J #1 forget
@@ -183,7 +154,7 @@ fn mistakes_are_refused_until_an_operator_resets_or_forgets_the_job() {
          14 job J #2 forget
          15 acquire - K period=1
          go
-         > log job J #2/#1/- done=-, J#2 until 1000, key runner 1, job J #2/#1/#2 done=-, J#2 broken until 1000, J#2 Broken, forget J, job K #3/-/- done=-, K#3 until 1000
+         > log job J #2/#1/- done=- spans=1, J#2 until 1000, key runner 1, job J #2/#1/#2 done=- Broken spans=1, J#2 broken until 1000, J#2 Broken, forget J, job K #3/-/- done=-, K#3 until 1000
          > 10 granted #2 ttl=1000 left=1000 fresh *
          > 11 KeyChanged *
          > 12 broke #2 left=0 *
@@ -196,8 +167,7 @@ fn mistakes_are_refused_until_an_operator_resets_or_forgets_the_job() {
 #[test]
 fn a_keys_limit_bounds_its_new_jobs_apart_from_its_locks() {
     check_in_order(
-        "level 3
-         1 key shop new 1 acquire:* locks=1
+        "1 key shop new 1 acquire:* locks=1
          2 key other new 2 acquire:*
          3 acquire - J period=1 by=1
          go
@@ -211,7 +181,7 @@ fn a_keys_limit_bounds_its_new_jobs_apart_from_its_locks() {
          7 giveback K #2
          8 acquire - K period=1 by=1
          go
-         > log J#1 Released, job K #2/-/- done=-, K#2 until 1000, K#2 GivenBack, job K #3/-/- done=-, K#3 until 1000
+         > log J#1 Released, job K #2/-/- done=-, K of other, K#2 until 1000, K#2 GivenBack, job K #3/-/- done=-, K#3 until 1000
          > 4 Released *
          > 5 JobsOfKey limit 1 current 1
          > 6 granted #2 ttl=1000 left=1000 fresh *
@@ -239,8 +209,7 @@ fn a_keys_limit_bounds_its_new_jobs_apart_from_its_locks() {
 #[test]
 fn a_declaration_changes_no_run_and_counts_anew_only_with_a_new_schedule() {
     check(
-        "level 3
-         1 declare - J period=1
+        "1 declare - J period=1
          2 declare - J period=2
          3 acquire - J period=3
          go
@@ -253,7 +222,7 @@ fn a_declaration_changes_no_run_and_counts_anew_only_with_a_new_schedule() {
          7 declare - J period=9 overdue=5
          8 declare - J period=9 hourly
          go
-         > log job J #1/#1/- done=3 after=1, J#1 Released, job J #1/#1/- done=3 overdue=5 after=1, job J #1/#1/- done=3 overdue=5 after=9
+         > log job J #1/#1/- done=3 after=1, J#1 Released, job J #1/#1/- done=3 overdue=5 after=1, job J #1/#1/- done=3 overdue=5 after=9 spans=1
          > 5 Released *
          > 6 JobRefused(OtherZone(\"UTC\"))
          > 7 JobChanged *
@@ -264,8 +233,7 @@ fn a_declaration_changes_no_run_and_counts_anew_only_with_a_new_schedule() {
 #[test]
 fn a_pause_ends_the_waits_but_not_the_run_and_needs_an_admin() {
     check(
-        "level 3
-         1 key host new 1 acquire:*
+        "1 key host new 1 acquire:*
          2 acquire - J period=1
          3 acquire - J period=1 wait=900
          4 pause J by=1
@@ -295,52 +263,8 @@ fn a_pause_ends_the_waits_but_not_the_run_and_needs_an_admin() {
 }
 
 #[test]
-fn below_level_3_a_job_has_no_notes() {
-    check_in_order(
-        "level 2
-         1 declare - J period=1
-         2 pause J
-         3 release J #1 result=3
-         go
-         > 1 NeedsUpgrade
-         > 2 NeedsUpgrade
-         > 3 NeedsUpgrade",
-    );
-}
-
-#[test]
-fn below_level_3_a_job_counts_for_no_key() {
-    check(
-        "level 2
-         1 key shop new 1 acquire:* locks=1
-         2 acquire - J period=1 by=1
-         3 break J #1 dead
-         4 acquire - K period=1 by=1
-         go
-         > log key shop 1, job J #1/-/- done=-, J#1 until 1000, job J #1/-/#1 done=-, J#1 broken until 1000, J#1 Broken, job K #2/-/- done=-, K#2 until 1000
-         > 1 KeyChanged *
-         > 2 granted #1 ttl=1000 left=1000 fresh *
-         > 3 broke #1 left=0 *
-         > 4 granted #2 ttl=1000 left=1000 fresh *",
-    );
-}
-
-#[test]
-fn a_cluster_of_level_1_has_no_jobs() {
-    check_in_order(
-        "1 acquire - J period=1
-         2 release J #1 result=done
-         3 job J #1 reset
-         go
-         > 1 NeedsUpgrade
-         > 2 NeedsUpgrade
-         > 3 NeedsUpgrade",
-    );
-}
-
-#[test]
 fn a_full_table_takes_every_result_and_stays_within_its_bytes() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     let (name, zone) = (|number: u64| format!("{number:01024}"), "z".repeat(64));
     let host = Metadata::parse(vec![("host".to_owned(), format!("a{}", "é".repeat(99)))]).unwrap();
     for number in 1..6_000 {
@@ -404,7 +328,7 @@ proptest! {
         rounds in prop::collection::vec((prop::collection::vec(line(), 0..5), 0_u64..500, 0..10), 1..50),
     ) {
         let limits = Limits { batch_full_bytes, ..Limits::default() };
-        let mut script = Script::new(7, limits, &Residue { level: Level::TWO, ..Residue::default() });
+        let mut script = Script::new(7, limits, &empty_residue());
         let (mut asked, mut log) = (Vec::new(), Vec::new());
         let (mut periods, mut done) = (BTreeMap::new(), BTreeMap::<LockKey, BTreeSet<WallTime>>::new());
         for (lines, pass_ms, fault) in rounds {

@@ -9,8 +9,7 @@ use super::*;
 #[test]
 fn a_wait_for_several_locks_keeps_its_place_from_one_request_to_the_next() {
     check(
-        "level 2
-         1 acquire - K ttl=90000
+        "1 acquire - K ttl=90000
          2 acquire - K+L wait=50000 rid=R
          3 acquire - K wait=90000
          go
@@ -36,8 +35,7 @@ fn a_wait_for_several_locks_keeps_its_place_from_one_request_to_the_next() {
 #[test]
 fn a_place_is_kept_for_two_seconds_and_only_after_a_long_request() {
     check(
-        "level 2
-         1 acquire - L shared ttl=90000
+        "1 acquire - L shared ttl=90000
          2 acquire - L wait=50000 rid=R
          3 acquire - L shared wait=90000 ttl=9000
          4 acquire - L wait=44000 rid=S
@@ -62,8 +60,7 @@ fn a_place_is_kept_for_two_seconds_and_only_after_a_long_request() {
 #[test]
 fn no_reader_passes_a_writer_between_its_polls_and_no_poll_moves_it() {
     check(
-        "level 4
-         1 acquire - K shared ttl=9000
+        "1 acquire - K shared ttl=9000
          2 acquire - K shared ttl=9000
          3 acquire - K wait=500 rid=R continued
          go
@@ -90,7 +87,7 @@ fn no_reader_passes_a_writer_between_its_polls_and_no_poll_moves_it() {
 
 #[test]
 fn the_place_of_a_poll_is_kept_for_five_seconds() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     for line in ["1 acquire - K shared ttl=9000", "2 acquire - K wait=500 rid=R continued", "go", "time 500", "go"] {
         script.run(line);
     }
@@ -103,7 +100,7 @@ fn the_place_of_a_poll_is_kept_for_five_seconds() {
 
 #[test]
 fn the_latest_period_goes_first_also_between_its_polls() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     for line in ["1 acquire - K", "2 acquire - K period=1 wait=900", "3 acquire - K period=2 rid=R continued", "go"] {
         script.run(line);
     }
@@ -115,7 +112,7 @@ fn the_latest_period_goes_first_also_between_its_polls() {
 
 #[test]
 fn the_kept_places_are_bounded() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     let pool = (0..64).map(|number| format!("L{number}")).collect::<Vec<_>>();
     script.run(&format!("1 acquire - {}", pool.join("+")));
     for number in 2..1_100 {
@@ -128,8 +125,7 @@ fn the_kept_places_are_bounded() {
 #[test]
 fn those_who_wait_for_a_lock_that_was_unused_for_a_minute_pass_in_their_order() {
     check(
-        "level 2
-         1 acquire - K ttl=900000
+        "1 acquire - K ttl=900000
          2 acquire - K+L wait=900000
          go
          > log K#1 until 900000
@@ -166,8 +162,7 @@ fn those_who_wait_for_a_lock_that_was_unused_for_a_minute_pass_in_their_order() 
 #[test]
 fn a_waiter_that_was_passed_is_served_first_as_soon_as_it_fits() {
     check(
-        "level 2
-         1 acquire - K ttl=900000
+        "1 acquire - K ttl=900000
          2 acquire - K+L wait=900000
          3 acquire - L wait=900000
          4 acquire - L wait=900000
@@ -194,8 +189,7 @@ fn a_waiter_that_was_passed_is_served_first_as_soon_as_it_fits() {
 #[test]
 fn an_owner_passes_its_own_wait_for_several_locks() {
     check(
-        "level 2
-         1 acquire A K ttl=900000
+        "1 acquire A K ttl=900000
          2 acquire A K+L wait=900000
          3 acquire A L wait=900000
          go
@@ -211,8 +205,7 @@ fn an_owner_passes_its_own_wait_for_several_locks() {
 #[test]
 fn those_who_pass_on_several_locks_keep_their_order_and_readers_pass_together() {
     check(
-        "level 2
-         1 acquire - K ttl=900000
+        "1 acquire - K ttl=900000
          2 acquire - K+L+M wait=900000
          3 acquire - L+M shared wait=900000
          4 acquire - L+M shared wait=900000
@@ -236,8 +229,7 @@ fn those_who_pass_on_several_locks_keep_their_order_and_readers_pass_together() 
 #[test]
 fn nobody_passes_on_a_lock_that_is_held_even_if_there_is_room() {
     check(
-        "level 2
-         1 acquire - K of=2 ttl=900000
+        "1 acquire - K of=2 ttl=900000
          2 acquire - L ttl=900000
          3 acquire - K+L of=2 wait=900000
          4 acquire - K of=2 wait=900000
@@ -265,7 +257,7 @@ fn line() -> impl Strategy<Value = String> {
 
 /// Plays requests with pauses in seconds, then lets 40 minutes go by. Returns all that was printed.
 fn play(steps: &[(String, u64)], batch_full_bytes: usize, is_refused: bool) -> Vec<String> {
-    let (mut script, mut printed) = (at_level_2(), Vec::new());
+    let (mut script, mut printed) = (Script::default(), Vec::new());
     script.arbiter.limits.batch_full_bytes = batch_full_bytes;
     let mut go_on = |script: &mut Script, seconds: u64| {
         script.now_ms += seconds * 1_000;

@@ -6,22 +6,9 @@ use crate::record::REQUEST_BYTES_MAX;
 use crate::request::Limited;
 
 #[test]
-fn notes_need_level_4() {
-    check(
-        "level 3
-         1 acquire - K seq=1
-         2 note K pause
-         go
-         > 1 NeedsUpgrade
-         > 2 NeedsUpgrade",
-    );
-}
-
-#[test]
 fn a_lower_number_is_refused_at_its_arrival_and_at_its_turn_and_the_same_runs_again() {
     check(
-        "level 4
-         1 acquire - K seq=5
+        "1 acquire - K seq=5
          2 acquire - K seq=4 wait=900
          3 acquire - K seq=7 wait=900
          4 acquire - K seq=6 wait=900
@@ -55,8 +42,7 @@ fn a_lower_number_is_refused_at_its_arrival_and_at_its_turn_and_the_same_runs_ag
 #[test]
 fn a_number_outlasts_an_expiry_and_a_break_until_it_is_reset() {
     check(
-        "level 4
-         1 acquire - K seq=5
+        "1 acquire - K seq=5
          2 acquire - L seq=5
          3 break L #2 dead
          go
@@ -85,8 +71,7 @@ fn a_number_outlasts_an_expiry_and_a_break_until_it_is_reset() {
 #[test]
 fn a_grant_that_reached_nobody_takes_its_number_back() {
     check_in_order(
-        "level 4
-         1 acquire - K seq=1
+        "1 acquire - K seq=1
          2 acquire - K+L seq=3 wait=900
          3 acquire - K seq=2 wait=900 rid=R
          go
@@ -112,8 +97,7 @@ fn a_grant_that_reached_nobody_takes_its_number_back() {
 #[test]
 fn a_retry_with_another_number_is_refused() {
     check(
-        "level 4
-         1 acquire - K seq=5 rid=R
+        "1 acquire - K seq=5 rid=R
          2 acquire - K seq=6 rid=S wait=900
          3 acquire - K seq=4 rid=R
          4 acquire - K rid=R
@@ -132,8 +116,7 @@ fn a_retry_with_another_number_is_refused() {
 #[test]
 fn numbers_count_against_the_limits_of_the_cluster_and_of_a_key() {
     check_in_order(
-        "level 4
-         limits jobs=2
+        "limits jobs=2
          1 key ci new 1 acquire:* locks=1
          2 acquire - K seq=1 by=1
          go
@@ -162,8 +145,7 @@ fn numbers_count_against_the_limits_of_the_cluster_and_of_a_key() {
 #[test]
 fn a_holder_goes_on_through_a_pause_and_the_waiters_keep_their_places() {
     check_in_order(
-        "level 4
-         1 acquire A K shared
+        "1 acquire A K shared
          2 note K pause
          3 acquire - K shared wait=5000
          4 acquire - K wait=5000
@@ -194,8 +176,7 @@ fn a_holder_goes_on_through_a_pause_and_the_waiters_keep_their_places() {
 #[test]
 fn a_pool_passes_a_paused_lock_over_and_a_set_waits_for_it() {
     check(
-        "level 4
-         1 note K pause
+        "1 note K pause
          2 acquire - K|L
          3 acquire - K|L
          4 acquire - K|
@@ -219,8 +200,7 @@ fn a_pool_passes_a_paused_lock_over_and_a_set_waits_for_it() {
 #[test]
 fn a_set_that_waits_for_a_paused_lock_blocks_nobody_and_has_its_place_again_afterwards() {
     check_in_order(
-        "level 4
-         1 acquire - K
+        "1 acquire - K
          2 acquire A K+L wait=900
          3 acquire A L wait=900
          4 acquire - L wait=900
@@ -254,8 +234,7 @@ fn a_set_that_waits_for_a_paused_lock_blocks_nobody_and_has_its_place_again_afte
 #[test]
 fn a_pause_ends_by_itself_unless_it_was_replaced() {
     check(
-        "level 4
-         1 note K pause for=500
+        "1 note K pause for=500
          2 note L pause for=500
          3 note L pause
          4 acquire - K wait=900
@@ -278,8 +257,7 @@ fn a_pause_ends_by_itself_unless_it_was_replaced() {
 #[test]
 fn a_redis_client_keeps_a_paused_lock_but_cannot_take_it() {
     check_in_order(
-        "level 4
-         1 swap a K,free,take=500
+        "1 swap a K,free,take=500
          2 note K pause
          3 swap b K,#1a,retime=900
          4 swap c K,#1b,take=900
@@ -298,7 +276,7 @@ fn a_redis_client_keeps_a_paused_lock_but_cannot_take_it() {
 
 #[test]
 fn the_pauses_are_bounded_and_all_end_in_full_entries() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     for number in 0..=PAUSES_MAX {
         script.run(&format!("{number} note {number:01000} pause for=5"));
     }
@@ -313,9 +291,8 @@ fn the_pauses_are_bounded_and_all_end_in_full_entries() {
 
 #[test]
 fn the_largest_notes_stay_within_their_bounds_and_those_of_a_step() {
-    let (mut script, key) = (at_level_4(), "k".repeat(64));
+    let (mut script, key) = (Script::default(), "k".repeat(64));
     script.run("fence 9000000000000");
-    script.run("level 4");
     script.run(&format!("1 key {key} new 1 admin:*"));
     let names: Vec<_> = (0..SEQUENCE_NAMES_MAX).map(|number| format!("{number:01024}")).collect();
     // Short labels take the most bytes in the log.
@@ -349,8 +326,7 @@ fn the_largest_notes_stay_within_their_bounds_and_those_of_a_step() {
 #[test]
 fn a_set_that_waits_for_a_paused_lock_keeps_no_redis_client_from_its_other_locks() {
     check_in_order(
-        "level 4
-         1 note K pause
+        "1 note K pause
          2 acquire - K+L wait=900
          3 swap a L,free,take=500
          go

@@ -20,7 +20,7 @@ fn renewals_and_releases_pass_acquires_that_have_been_queued_for_longer() {
          7 renew M #3
          8 acquire A L
          go
-         > log L#2 until 1500, K#1 Released, M#3 until 1500, K#4 until 1500, N#5 until 1500
+         > log #2 for 1000 until 1500, K#1 Released, #3 for 1000 until 1500, K#4 until 1500, N#5 until 1500
          > 8 granted #2 ttl=1000 left=1000 renewed *
          > 6 Released *
          > 7 renewed #3 ttl=1000 left=1000 *
@@ -32,7 +32,7 @@ fn renewals_and_releases_pass_acquires_that_have_been_queued_for_longer() {
 #[test]
 fn a_release_passes_only_the_acquires_that_would_queue_behind_the_waiters() {
     for (end, owner) in [("release", "-"), ("giveback", "-"), ("release", "A")] {
-        let mut script = at_level_2();
+        let mut script = Script::default();
         for line in ["1 acquire - K+L", "go", "time 100", "2 acquire - L wait=900", "go", "time 200"] {
             script.run(line);
         }
@@ -47,7 +47,7 @@ fn a_release_passes_only_the_acquires_that_would_queue_behind_the_waiters() {
 
 #[test]
 fn an_endless_flood_of_renewals_leaves_acquires_a_quarter_of_the_turns() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     script.run("1 acquire - K");
     settle(&mut script);
     for number in 2..=3_001 {
@@ -109,7 +109,7 @@ fn no_request_confirms_a_hold_before_its_earlier_end() {
     for (owner, end, confirmation) in of_owner.chain(without_owner) {
         // With a waiter and an older acquire, a release is put off. With many renewals, the others get their turn first.
         for (has_waiter, renewals) in [(false, 0), (true, 0), (false, 800)] {
-            let mut script = at_level_4();
+            let mut script = Script::default();
             script.run(&format!("1 acquire {owner} K+L rid=R"));
             script.run("2 acquire - M");
             settle(&mut script);
@@ -132,7 +132,7 @@ fn no_request_confirms_a_hold_before_its_earlier_end() {
 
 #[test]
 fn a_redis_client_that_deletes_its_key_and_then_extends_it_finds_it_gone() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     script.run("1 swap a K,free,take=500");
     settle(&mut script);
     script.run("2 swap b K,#1a,end");

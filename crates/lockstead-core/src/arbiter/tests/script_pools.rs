@@ -3,22 +3,9 @@
 use super::*;
 
 #[test]
-fn a_pool_needs_level_3() {
-    check(
-        "level 2
-         1 acquire - K|L
-         2 acquire - K|
-         go
-         > 1 NeedsUpgrade
-         > 2 NeedsUpgrade",
-    );
-}
-
-#[test]
 fn a_request_gets_the_first_lock_of_its_list_that_has_room() {
     check(
-        "level 3
-         1 acquire - L
+        "1 acquire - L
          2 acquire - L|M|K
          3 acquire - L|M|K
          4 acquire - L|M|K
@@ -40,8 +27,7 @@ fn a_request_gets_the_first_lock_of_its_list_that_has_room() {
 #[test]
 fn a_waiter_that_is_granted_leaves_its_other_queues() {
     check(
-        "level 3
-         1 acquire - K
+        "1 acquire - K
          2 acquire - L shared
          3 acquire - L|K wait=900
          4 acquire - L shared wait=900
@@ -61,8 +47,7 @@ fn a_waiter_that_is_granted_leaves_its_other_queues() {
 #[test]
 fn a_waiter_gets_its_preferred_lock_if_several_become_free_at_once() {
     check(
-        "level 3
-         1 acquire - K+L
+        "1 acquire - K+L
          2 acquire - L|K wait=900
          3 acquire - L|K wait=900
          go
@@ -80,8 +65,7 @@ fn a_waiter_gets_its_preferred_lock_if_several_become_free_at_once() {
 #[test]
 fn a_waiter_gets_its_preferred_lock_if_the_grant_before_it_makes_room_there() {
     check(
-        "level 3
-         1 acquire - B of=4 permits=3
+        "1 acquire - B of=4 permits=3
          2 acquire - A
          3 acquire - B|A of=4 permits=2 wait=900
          4 acquire - B|A of=4 wait=900
@@ -101,8 +85,7 @@ fn a_waiter_gets_its_preferred_lock_if_the_grant_before_it_makes_room_there() {
 #[test]
 fn a_waiter_gets_its_preferred_lock_if_the_waiter_before_it_passes_on_another() {
     check(
-        "level 3
-         1 acquire - B of=4 permits=3 ttl=900000
+        "1 acquire - B of=4 permits=3 ttl=900000
          2 acquire - K ttl=900000
          3 acquire - A+K wait=900000
          4 acquire - B|A of=4 permits=2 wait=900000
@@ -122,8 +105,7 @@ fn a_waiter_gets_its_preferred_lock_if_the_waiter_before_it_passes_on_another() 
 #[test]
 fn a_request_that_meets_an_expired_hold_is_not_refused_for_waiters_that_get_other_locks() {
     check(
-        "level 3
-         1 acquire - A+B+C+D
+        "1 acquire - A+B+C+D
          2 acquire - D|C|B|A wait=9000
          3 acquire - D|C|B|A wait=9000
          4 acquire - D|C|B|A wait=9000
@@ -144,8 +126,7 @@ fn a_request_that_meets_an_expired_hold_is_not_refused_for_waiters_that_get_othe
 #[test]
 fn a_retry_finds_its_grant_although_a_preferred_lock_is_free_now() {
     check(
-        "level 3
-         1 acquire - K
+        "1 acquire - K
          2 acquire - K|L rid=R
          go
          > log K#1 until 1000, L#2 until 1000
@@ -169,8 +150,7 @@ fn a_retry_finds_its_grant_although_a_preferred_lock_is_free_now() {
 #[test]
 fn a_key_has_to_allow_every_name() {
     check(
-        r#"level 3
-         1 key narrow new 1 acquire:K*
+        r#"1 key narrow new 1 acquire:K*
          2 acquire - K|secret by=1
          go
          > log key narrow 1
@@ -182,8 +162,7 @@ fn a_key_has_to_allow_every_name() {
 #[test]
 fn a_waiter_is_in_each_queue_and_is_counted_once() {
     check(
-        "level 3
-         1 acquire - K+L+M
+        "1 acquire - K+L+M
          2 acquire - L|K|M wait=900
          go
          > log K+L+M#1 until 1000
@@ -203,8 +182,7 @@ fn a_waiter_is_in_each_queue_and_is_counted_once() {
 #[test]
 fn a_waiter_passes_on_one_lock_that_a_set_has_kept_unused_for_a_minute() {
     check(
-        "level 3
-         1 acquire - K ttl=900000
+        "1 acquire - K ttl=900000
          2 acquire - K+L wait=900000
          3 acquire - K|L wait=900000
          go
@@ -219,8 +197,8 @@ fn a_waiter_passes_on_one_lock_that_a_set_has_kept_unused_for_a_minute() {
 
 #[test]
 fn a_grant_is_given_back_under_the_lock_that_it_is_for() {
-    let mut script = at_level_2();
-    for line in ["level 3", "1 acquire - K", "2 acquire - K|L"] {
+    let mut script = Script::default();
+    for line in ["1 acquire - K", "2 acquire - K|L"] {
         script.run(line);
     }
     let give_back = settle(&mut script).0[1].give_back(&lock_key("K"));
@@ -230,8 +208,7 @@ fn a_grant_is_given_back_under_the_lock_that_it_is_for() {
 #[test]
 fn waiters_for_large_pools_are_granted_a_few_per_entry() {
     let names: Vec<_> = (0..64).map(|name| name.to_string()).collect();
-    let mut script = at_level_2();
-    script.run("level 3");
+    let mut script = Script::default();
     script.run(&format!("1 acquire - {}", names.join("+")));
     for number in 2..=200 {
         script.run(&format!("{number} acquire - {} shared wait=900", names.join("|")));

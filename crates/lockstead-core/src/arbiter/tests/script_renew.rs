@@ -1,12 +1,11 @@
-//! The record of a renewal: small from level 4 on, unless more than its times change.
+//! The record of a renewal: small, unless more than its times change.
 
 use super::*;
 
 #[test]
 fn a_renewal_of_any_kind_writes_only_its_times() {
     check(
-        "level 4
-         1 acquire A K+L shared
+        "1 acquire A K+L shared
          2 acquire - L shared
          go
          > log K+L#1 until 1000, L#2 until 1000
@@ -38,8 +37,7 @@ fn a_renewal_of_any_kind_writes_only_its_times() {
 #[test]
 fn any_other_change_writes_the_whole_hold() {
     check(
-        "level 4
-         1 acquire A L
+        "1 acquire A L
          go
          > log L#1 until 1000
          > 1 granted #1 ttl=1000 left=1000 fresh *
@@ -69,8 +67,7 @@ fn any_other_change_writes_the_whole_hold() {
 #[test]
 fn a_hold_that_is_renewed_in_flight_is_restated_once_and_with_its_new_deadline() {
     check_with(
-        "level 4
-         1 acquire - L
+        "1 acquire - L
          go
          > log L#1 until 1000
          > 1 granted #1 ttl=1000 left=1000 fresh *
@@ -102,7 +99,7 @@ fn a_hold_that_is_renewed_in_flight_is_restated_once_and_with_its_new_deadline()
 
 #[test]
 fn an_entry_has_about_a_thousand_renewals_at_most() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     for number in 1..=1_500 {
         script.run(&format!("{number} acquire - L{number}"));
     }
@@ -117,7 +114,7 @@ fn an_entry_has_about_a_thousand_renewals_at_most() {
 
 #[test]
 fn a_few_renewals_of_each_entry_state_holds_that_keep_a_long_log() {
-    let mut script = at_level_4();
+    let mut script = Script::default();
     for number in 1..=6 {
         script.run(&format!("{number} acquire - L{number}"));
     }

@@ -44,7 +44,7 @@ fn what_a_request_makes_of_a_restated_hold_follows_it() {
          4 renew L #1 ttl=9000
          5 release M #2
          go upto=1
-         > log again L#1 until 9000, again M#2 until 9000, L#1 until 9010, M#2 Released, M#3 until 9010
+         > log again L#1 until 9000, again M#2 until 9000, #1 for 9000 until 9010, M#2 Released, M#3 until 9010
          > 4 renewed #1 ttl=9000 left=9000 *
          > 5 Released *
          > 3 granted #3 ttl=9000 left=9000 fresh waited=10 *
@@ -104,7 +104,7 @@ fn a_take_back_undoes_restatements_without_a_trace() {
 #[test]
 fn requests_find_room_beside_restatements_however_many_bytes_those_may_take() {
     let label = "x".repeat(4_096 - 5);
-    let mut world = Script::new(7, Limits::default(), &Residue::default());
+    let mut world = Script::default();
     for number in 1..=40 {
         world.run(&format!("{number} acquire - lock-{number} ttl=9000 label={}", &label[..2_000]));
     }
@@ -140,10 +140,10 @@ fn a_batch_smaller_than_a_record_restates_one_and_takes_one_request() {
          3 renew L #1 ttl=9500
          4 renew M #2 ttl=9500
          go upto=2
-         > log again L#1 until 9000, L#1 until 9500
+         > log again L#1 until 9000, #1 for 9500 until 9500
          > 3 renewed #1 ttl=9500 left=9500 *
          go upto=2
-         > log again M#2 until 9000, M#2 until 9500
+         > log again M#2 until 9000, #2 for 9500 until 9500
          > 4 renewed #2 ttl=9500 left=9500 *",
     );
 }

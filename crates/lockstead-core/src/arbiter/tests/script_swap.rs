@@ -6,11 +6,7 @@ use crate::record::REQUEST_BYTES_MAX;
 #[test]
 fn a_swap_takes_retimes_and_ends_what_is_as_it_expects() {
     check(
-        "1 swap a L,free,take=1000
-         go
-         > 1 NeedsUpgrade
-         level 2
-         2 swap a L,free,take=1000
+        "2 swap a L,free,take=1000
          3 swap b L,free,take=1000
          4 swap a L,free,take=1000
          5 acquire - L
@@ -32,7 +28,7 @@ fn a_swap_takes_retimes_and_ends_what_is_as_it_expects() {
          9 swap f L,#1c,end
          10 swap f L,#1c,end
          go
-         > log L#1 Released
+         > log by a swap, L#1 Released
          > 9 Swapped *
          > 10 seen free left=0",
     );
@@ -41,8 +37,7 @@ fn a_swap_takes_retimes_and_ends_what_is_as_it_expects() {
 #[test]
 fn other_holds_cooldowns_and_waiters_make_a_lock_taken() {
     check(
-        "level 2
-         1 acquire - N rid=a
+        "1 acquire - N rid=a
          2 swap b B,free,take=2000
          3 break B #2
          4 acquire - N+W wait=5000
@@ -61,8 +56,7 @@ fn other_holds_cooldowns_and_waiters_make_a_lock_taken() {
 #[test]
 fn waiters_stay_behind_a_new_value_and_get_the_lock_before_the_next_swap() {
     check(
-        "level 2
-         1 swap a L,free,take=1000
+        "1 swap a L,free,take=1000
          2 acquire - L wait=5000
          3 swap b L,#1a,take=1000
          go
@@ -81,8 +75,7 @@ fn waiters_stay_behind_a_new_value_and_get_the_lock_before_the_next_swap() {
 #[test]
 fn a_request_id_does_not_lead_a_native_client_to_the_token() {
     check(
-        "level 2
-         1 swap a L,free,take=1000
+        "1 swap a L,free,take=1000
          2 acquire - L rid=a
          go
          > log L#1 until 1000
@@ -94,8 +87,7 @@ fn a_request_id_does_not_lead_a_native_client_to_the_token() {
 #[test]
 fn keys_and_limits_refuse_all_steps_or_none() {
     check(
-        "level 2
-         1 key one new 1 acquire:L* locks=2
+        "1 key one new 1 acquire:L* locks=2
          2 key two new 2 acquire:L*
          3 key reader new 3 read:*
          4 swap a L1,free,take=1000 by=1
@@ -121,8 +113,7 @@ fn keys_and_limits_refuse_all_steps_or_none() {
 #[test]
 fn the_log_names_a_swap_that_leaves_no_hold() {
     check(
-        "level 3
-         1 swap a K,free,take=1000 L,free,take=1000 M,free,take=1000
+        "1 swap a K,free,take=1000 L,free,take=1000 M,free,take=1000
          2 swap b K,#1a,end L,#2a,retime=500
          3 swap c L,#2b,end M,#3a,end
          go
@@ -136,8 +127,7 @@ fn the_log_names_a_swap_that_leaves_no_hold() {
 #[test]
 fn the_latch_of_an_unlock_needs_neither_a_scope_nor_room() {
     check(
-        "level 2
-         1 key one new 1 acquire:L locks=1
+        "1 key one new 1 acquire:L locks=1
          2 swap a L,free,take=1000 by=1
          3 swap b redisson_unlock_latch:{L}:1,free,take=500 by=1
          4 swap c L,#1a,end redisson_unlock_latch:{M}:1,free,take=500 by=1
@@ -155,8 +145,7 @@ fn the_latch_of_an_unlock_needs_neither_a_scope_nor_room() {
 #[test]
 fn the_latch_of_a_nested_unlock_needs_no_room() {
     check(
-        "level 2
-         1 key one new 1 acquire:L locks=1
+        "1 key one new 1 acquire:L locks=1
          2 swap a L,free,take=1000 by=1
          3 swap b L,#1a,retime=1000 redisson_unlock_latch:{L}:1,free,take=500 by=1
          4 swap c L,#1b,retime=1000 redisson_unlock_latch:{L}:2,free,take=500 redisson_unlock_latch:{L}:3,free,take=500 by=1
@@ -171,7 +160,7 @@ fn the_latch_of_a_nested_unlock_needs_no_room() {
 
 #[test]
 fn the_largest_swaps_fit_into_their_batches() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     let labels = Metadata::parse(vec![("label".to_owned(), "x".repeat(3_000))]).unwrap();
     let swap = |number: usize, steps: usize| {
         let step = |at| Step {

@@ -91,7 +91,7 @@ fn a_take_over_that_is_taken_back_leaves_the_older_request_as_it_was() {
          4 acquire - L wait=5000 rid=R ttl=3000 queued=9000
          5 renew L #1 ttl=61000
          decide
-         > log L#1 until 61000
+         > log #1 for 61000 until 61000
          > 5 renewed #1 ttl=61000 left=61000 *
          refuse
          cancel 4

@@ -4,26 +4,9 @@ use super::*;
 use crate::terms::NAMES_BYTES_MAX;
 
 #[test]
-fn a_cluster_of_level_1_grants_only_single_exclusive_locks() {
-    check(
-        "1 acquire - L shared
-         2 acquire - L of=2
-         3 acquire - K+L
-         4 acquire - L of=1
-         go
-         > log L#1 until 1000
-         > 1 NeedsUpgrade
-         > 2 NeedsUpgrade
-         > 3 NeedsUpgrade
-         > 4 granted #1 ttl=1000 left=1000 fresh *",
-    );
-}
-
-#[test]
 fn readers_do_not_pass_a_waiting_writer_and_go_on_when_it_leaves() {
     check(
-        "level 2
-         1 acquire - L shared
+        "1 acquire - L shared
          2 acquire - L wait=5000
          3 acquire - L shared
          4 acquire - L shared wait=5000
@@ -43,8 +26,7 @@ fn readers_do_not_pass_a_waiting_writer_and_go_on_when_it_leaves() {
 #[test]
 fn the_lowest_limit_counts_while_it_holds_or_waits_ahead() {
     check(
-        "level 2
-         1 acquire - L of=2
+        "1 acquire - L of=2
          2 acquire - L of=4
          3 acquire - L of=4 wait=5000
          4 acquire - L of=4 wait=5000
@@ -69,8 +51,7 @@ fn the_lowest_limit_counts_while_it_holds_or_waits_ahead() {
 #[test]
 fn a_set_is_one_record_and_keeps_its_free_locks_from_later_requests() {
     check(
-        "level 2
-         1 acquire - L
+        "1 acquire - L
          2 acquire - L+K wait=5000
          3 acquire - K
          4 acquire - M+L
@@ -90,7 +71,7 @@ fn a_set_is_one_record_and_keeps_its_free_locks_from_later_requests() {
          8 release L #2
          9 get K
          go
-         > log K+L#2 until 2000, K#2 Released
+         > log #2 for 2000 until 2000, K#2 Released
          > 7 renewed #2 ttl=2000 left=2000 *
          > 8 Released *
          > 9 NotHeld",
@@ -100,8 +81,7 @@ fn a_set_is_one_record_and_keeps_its_free_locks_from_later_requests() {
 #[test]
 fn the_cooldown_of_a_reader_keeps_out_only_writers() {
     check(
-        "level 2
-         1 acquire - L shared delay=500
+        "1 acquire - L shared delay=500
          go
          > log L#1 until 1000
          > 1 granted #1 ttl=1000 left=1000 fresh *
@@ -124,8 +104,7 @@ fn the_cooldown_of_a_reader_keeps_out_only_writers() {
 #[test]
 fn limits_count_each_name_and_expired_holds_make_room_first() {
     check(
-        "level 2
-         limits locks=3
+        "limits locks=3
          1 acquire - A+B of=9 permits=5
          2 acquire - K+L
          go
@@ -149,8 +128,7 @@ fn limits_count_each_name_and_expired_holds_make_room_first() {
 #[test]
 fn a_key_has_to_allow_every_name_and_learns_of_no_other() {
     check_in_order(
-        r#"level 2
-         1 key narrow new 1 admin:K*
+        r#"1 key narrow new 1 admin:K*
          2 acquire - K+secret
          3 acquire - K+secret by=1
          4 acquire - K+K2 by=1
@@ -175,8 +153,7 @@ fn a_key_has_to_allow_every_name_and_learns_of_no_other() {
 #[test]
 fn work_that_is_done_on_one_lock_refuses_a_set_with_it() {
     check(
-        "level 2
-         1 acquire - L
+        "1 acquire - L
          2 acquire - K+L wait=5000 unless-done
          3 acquire - K wait=5000
          go
@@ -194,8 +171,7 @@ fn work_that_is_done_on_one_lock_refuses_a_set_with_it() {
 #[test]
 fn a_shared_holder_cannot_declare_the_work_of_others_done() {
     check(
-        "level 2
-         1 acquire - L shared
+        "1 acquire - L shared
          go
          > log L#1 until 1000
          > 1 granted #1 ttl=1000 left=1000 fresh *
@@ -209,7 +185,7 @@ fn a_shared_holder_cannot_declare_the_work_of_others_done() {
 
 #[test]
 fn ten_thousand_readers_come_in_over_several_batches_and_few_are_shown() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     script.run("1 acquire - L");
     for number in 2..10_002 {
         script.run(&format!("{number} acquire - L of=100000 permits=2 wait=5000"));
@@ -237,7 +213,7 @@ fn a_renewal_does_not_wait_until_all_waits_for_large_sets_have_ended() {
     let names: Vec<_> = (10..74).map(|number| number.to_string()).collect();
     // One owner's waiters have to be looked at each time that one of them leaves. Strangers cost next to nothing.
     for (owner, is_one_round) in [("-", true), ("A", false)] {
-        let mut script = at_level_2();
+        let mut script = Script::default();
         script.run("1 acquire - 73");
         for number in 2..22 {
             script.run(&format!("{number} acquire {owner} {} shared wait=500", names.join("+")));
@@ -255,7 +231,7 @@ fn a_renewal_does_not_wait_until_all_waits_for_large_sets_have_ended() {
 
 #[test]
 fn the_largest_sets_fit_into_batches_and_answers() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     let names: Vec<_> = (0..64).map(|number| format!("{number:0width$}", width = NAMES_BYTES_MAX / 64)).collect();
     let labels =
         (0..2_048_u16).map(|number| [number / 64, number % 64].map(|part| char::from(u8::try_from(part).unwrap())));
@@ -279,7 +255,7 @@ fn the_largest_sets_fit_into_batches_and_answers() {
 
 #[test]
 fn many_refusals_at_once_count_all_holders_but_do_not_all_show_them() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     for number in 1..=100 {
         script.run(&format!("{number} acquire - L shared"));
     }

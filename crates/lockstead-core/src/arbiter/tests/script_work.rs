@@ -10,7 +10,7 @@ fn names(hold: u64) -> String {
 
 /// Holds of 64 locks each, which expire at 1000.
 fn with_sets() -> Script {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     for hold in 1..=HOLDS {
         script.run(&format!("{hold} acquire - {}", names(hold)));
     }
@@ -54,12 +54,12 @@ fn an_acquire_over_a_limit_ends_only_a_few_expired_sets() {
     for line in ["limits locks=1 sweep=0", "time 1000", "1000 acquire - L", "go"] {
         script.run(line);
     }
-    assert_eq!(script.table.live_records() as u64, HOLDS - 9);
+    assert_eq!(script.table.live_records() as u64, HOLDS - 8);
 }
 
 #[test]
 fn holds_with_large_labels_end_over_several_entries() {
-    let mut script = at_level_2();
+    let mut script = Script::default();
     for hold in 1..=HOLDS {
         script.run(&format!("{hold} acquire - {hold} label={}", "v".repeat(4_000)));
     }
