@@ -1,7 +1,7 @@
 //! What operators ask about locks, and what the systems ask that locks protect.
 
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Break, BreakReason, Broken, Fence, WaitedFor, Waits};
+use lockstead_core::{Break, BreakReason, Broken, Fence};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -96,20 +96,4 @@ pub struct WaitedForBody {
     /// How long the lock's first waiter has waited, in milliseconds. Waiters with the label `standby=true` count only
     /// if nobody else waits.
     pub longest_wait_ms: u64,
-}
-
-impl From<Waits> for WaitingAnswer {
-    fn from(waits: Waits) -> Self {
-        let show = |WaitedFor { lock, waiting, longest_wait_ms }: WaitedFor| WaitedForBody {
-            name: lock.name().to_owned(),
-            waiting,
-            longest_wait_ms,
-        };
-        Self {
-            waiting: waits.requests,
-            locks_waited_for: waits.locks,
-            longest_wait_ms: waits.longest_wait_ms,
-            locks: waits.shown.into_iter().map(show).collect(),
-        }
-    }
 }

@@ -1,11 +1,10 @@
 //! Consensus under the lock table: the only crate that names openraft or sled.
 //!
-//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and variants.
+//! This crate is internal to the `lockstead` program.
 //! Its log targets stay too, so each file that logs names its target in a constant.
 
 mod admin;
 mod cluster;
-mod compat;
 mod config;
 mod error;
 mod host;
@@ -24,10 +23,6 @@ pub use admin::lifecycle::{
 };
 pub use admin::snapshots::SnapshotError;
 pub use cluster::node::LeaderView;
-pub use compat::{
-    AddressKind, BootstrapError, ClusterView, MemberChange, MemberError, MemberRefusal, MemberReply, MemberRequest,
-    MemberView, MembershipId, SnapshotTaken, SnapshotView, ToGo,
-};
 pub use config::{JoinAs, LEADER_PRIORITY_DEFAULT, ReplicaConfig};
 pub use error::{JoinError, NotReady, OpenError, StopReason, SubmitError};
 pub use host::wall_time;
@@ -39,7 +34,5 @@ pub use replica::sim;
 pub use storage::feed::{Cursor, Feed, HistoryView, Seen};
 pub use storage::identity::has_node;
 pub use transport::peer::ScriptCall;
-pub use transport::tls::{
-    ADMIN_NAME, CertificateInfo, Expiry, NODE_NAME, Role, Tls, TlsError, certificates_in, expiry_of,
-};
+pub use transport::tls::{ADMIN_NAME, CertificateInfo, Expiry, NODE_NAME, Role, Tls, TlsError, certificates_in};
 pub use types::Member;

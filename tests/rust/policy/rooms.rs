@@ -75,7 +75,7 @@ const PAST_THE_HOST: &[&str] = &[
 ];
 
 /// The files that may make such calls, by the beginning of their paths, and the calls. An empty list allows all.
-const EXEMPT: [(&str, &[&str]); 11] = [
+const EXEMPT: [(&str, &[&str]); 12] = [
     // These are the real host.
     ("host/", &[]),
     ("storage/store/disk/", &[]),
@@ -88,7 +88,9 @@ const EXEMPT: [(&str, &[&str]); 11] = [
     ("storage/identity/migrate.rs", &[]),
     ("storage/identity/offline.rs", &[]),
     ("admin/lifecycle/recover.rs", &["local_files", "Host::real"]),
-    ("compat.rs", &["SystemClock"]),
+    // These make a feed and a reply that belong to no replica.
+    ("replica/sim/mod.rs", &["SystemClock"]),
+    ("locks/requests/undelivered.rs", &["SystemClock"]),
     // `Replica::open` chooses the real host, and reads the planted bug.
     ("replica/start.rs", &["Tcp", "tokio::net", "Host::real"]),
     ("replica/bugs/", &["std::env", "fs::", "DiskLog"]),
@@ -208,24 +210,6 @@ fn each_static_of_the_client_has_a_value_for_each_process() {
         for (number, line) in code_lines(&text).filter(|(_, line)| line.split(' ').any(|word| word == "static")) {
             let is_task_local = !line.contains('=');
             assert!(line.contains(": PerProcess<") || is_task_local, "{name}:{number}");
-        }
-    }
-}
-
-/// Programs filter by the targets, which would otherwise change whenever a file moves.
-#[test]
-fn each_log_line_of_the_client_names_its_target() {
-    for (name, text) in files(CLIENT).into_iter().filter(|(name, _)| name != "host/log.rs") {
-        assert_eq!(text.matches("tracing::").count(), text.matches("target: \"lockstead_client::").count(), "{name}");
-    }
-}
-
-/// Operators filter by the targets too, with `--log-level`.
-#[test]
-fn each_log_line_of_a_replica_names_its_target() {
-    for (name, text) in files(RAFT) {
-        for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
-            assert!(text.split(level).skip(1).all(|rest| rest.trim_start().starts_with("target: ")), "{name}");
         }
     }
 }

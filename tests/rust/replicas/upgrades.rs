@@ -29,7 +29,7 @@ async fn a_new_cluster_starts_at_the_newest_level() {
     assert!(!node.is_bootstrapping());
     node.announce_bootstrap();
     assert!(node.is_bootstrapping());
-    node.bootstrap().await.unwrap();
+    node.found(1).await.unwrap();
     until("it knows its cluster", || !node.is_bootstrapping()).await;
     assert_eq!(levels(&cluster, 1), (Level::NEWEST, Level::NEWEST));
     assert!(!node.finish_upgrade().await.unwrap().changed);
@@ -48,9 +48,8 @@ async fn the_raise_reaches_a_node_as_an_entry_or_in_a_snapshot_and_outlasts_a_re
     cluster.restart(1).await;
     for id in 1..=3 {
         until("it is at the newest level and knows the hold", || {
-            let held = cluster.node(id).read_stale(&lock("L")).ok().flatten();
-            levels(&cluster, id) == (Level::NEWEST, Level::NEWEST)
-                && held.is_some_and(|held| held.holders[0].fence == grant.fence)
+            let held = cluster.node(id).read_now(|table| table.holds(&lock("L")).first().map(|hold| hold.fence));
+            levels(&cluster, id) == (Level::NEWEST, Level::NEWEST) && held == Ok(Some(grant.fence))
         })
         .await;
     }

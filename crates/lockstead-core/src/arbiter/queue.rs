@@ -333,6 +333,7 @@ impl Queues {
         self.waiters.values()
     }
 
+    #[cfg(test)]
     pub(super) fn numbers(&self) -> impl Iterator<Item = RequestNumber> {
         self.positions.keys().copied()
     }

@@ -13,7 +13,7 @@ const VALUE_BYTES_MAX: usize = 80 << 20;
 /// Writes a value behind what is there already.
 ///
 /// # Panics
-/// If a value is written in a form of [`crate::v1`] that can't carry it whole. All our other types always encode.
+/// For a form that is only read, or one that can't carry its value whole. All other values encode.
 pub fn encode_onto<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) {
     bincode::serde::encode_into_std_write(value, bytes, bincode::config::standard())
         .expect("our types hold only what bincode encodes, and a Vec takes all bytes");

@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //! 1. Only this module builds or matches twins, so no other code can overlook one.
-//! 2. A constructor picks the oldest twin that can carry its arguments, so that older nodes can read it.
+//! 2. A constructor picks the oldest twin that can carry its arguments, because that is what level 5 writes.
 
 pub(crate) mod batch;
 pub(crate) mod outcomes;

@@ -90,7 +90,7 @@ impl Swap {
     }
 
     /// The step whose event shows that it was applied: the first that leaves a hold, or else the first that ends one.
-    /// The log names the swap of such an end from level 3 on.
+    /// The log names the swap of such an end in a record of its own.
     #[must_use]
     pub fn witness(&self) -> Option<&Step> {
         let changing = || self.steps.iter().filter(|step| step.change.is_some());

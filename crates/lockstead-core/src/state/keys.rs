@@ -352,7 +352,7 @@ impl From<Keys> for Vec<Key> {
 pub struct KeyChange {
     /// Which key.
     pub name: KeyName,
-    /// A made-up lock. Only nodes of level 1 look at it.
+    /// A made-up lock. Nothing reads it, but the frames of 0.5 to 0.7 have this field.
     pub lock: LockKey,
     /// What becomes of it.
     pub action: KeyAction,

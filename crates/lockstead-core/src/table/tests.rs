@@ -178,7 +178,7 @@ fn a_list_has_the_names_in_order_byte_by_byte() {
     let names = ["b", "a/2", "a", "a/10", "a/1", "a0", "\0", "é"];
     let holds = names.iter().zip(1..).map(|(name, fence)| Record::Hold(hold(name, fence, 20)));
     let table = table_of(vec![(1, holds.collect())]);
-    let listed = |prefix, after| table.list(prefix, after).map(|holds| holds[0].lock.name()).collect::<Vec<_>>();
+    let listed = |prefix, after| table.locks(prefix, after).map(|(lock, _)| lock.name()).collect::<Vec<_>>();
     assert_eq!(listed("", ""), ["\0", "a", "a/1", "a/10", "a/2", "a0", "b", "é"]);
     assert_eq!(listed("a/", ""), ["a/1", "a/10", "a/2"]);
     assert_eq!(listed("a", "a"), ["a/1", "a/10", "a/2", "a0"]);

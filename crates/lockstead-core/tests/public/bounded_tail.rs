@@ -215,7 +215,7 @@ impl Log {
     fn tail_bytes(&self) -> u64 {
         let applied = self.entry_bytes.len() as u64;
         let label = match self.label {
-            Label::Newest => self.table.label(applied),
+            Label::Newest => self.table.snapshot_index(applied),
             Label::First => {
                 let stated = |hold: &lockstead_core::Hold| self.first_stated[&(hold.lock.clone(), hold.fence)];
                 self.table.all_holds().map(stated).min().map_or(applied, |stated_at| stated_at - 1)

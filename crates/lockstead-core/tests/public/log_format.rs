@@ -82,6 +82,16 @@ fn unhex(text: &str) -> Vec<u8> {
     (0..text.len() / 2).map(|at| u8::from_str_radix(&text[2 * at..2 * at + 2], 16).expect("hex digits")).collect()
 }
 
+/// Checks that the batch has these records in the log, and that they are read at each level from `first` on.
+#[track_caller]
+fn check_since(first: Level, batch: &Batch, records: &str) {
+    let at_level = |level: u8| unhex(&format!("{level:02x} {} {records}", &HEADER[2..]));
+    assert_eq!(batch.encode(), at_level(Level::FLOOR.0));
+    for level in first.0..=Level::NEWEST.0 {
+        assert_eq!(Batch::decode(&at_level(level)).as_ref(), Ok(batch), "level {level}");
+    }
+}
+
 #[test]
 fn holds_of_the_first_release_decode_with_all_their_fields() {
     let old = "056e7300c3a9 fb2c01 abababababababababababababababab 01026d65 011030313233343536373839616263646566 \
@@ -99,7 +109,7 @@ fn the_level_is_that_of_the_highest_batch_that_was_not_void() {
     let switch = BatchEncoder::at_level(Level::TWO, 3, LeaseTime(0)).into_bytes();
     assert_eq!(switch, unhex("02 0300000000000000 0000000000000000"));
     let mut table = Table::default();
-    for (index, term, bytes, level) in [(1, 2, &switch, 1), (2, 3, &switch, 2), (3, 3, &batch().encode(), 2)] {
+    for (index, term, bytes, level) in [(1, 2, &switch, 1), (2, 3, &switch, 2), (3, 3, &unhex(&golden()), 2)] {
         table.apply_encoded(index, term, bytes).unwrap();
         assert_eq!(table.level(), Level(level), "entry {index}");
     }
@@ -108,8 +118,7 @@ fn the_level_is_that_of_the_highest_batch_that_was_not_void() {
 
 #[test]
 fn a_batch_encodes_to_the_bytes_it_always_did() {
-    assert_eq!(hex(&batch().encode()), golden());
-    assert_eq!(Batch::decode(&batch().encode()), Ok(batch()));
+    check_since(Level::ONE, &batch(), &golden()[2 * BATCH_HEADER_BYTES..]);
 }
 
 #[test]
@@ -167,14 +176,10 @@ fn a_job_with_its_key_and_notes_lies_in_these_bytes() {
             format!("01 {JOB} 01 00 01 {NOTES} 01 {EXTRAS}"),
         ),
     ] {
-        let level = if index < 8 { Level::THREE } else { Level::FOUR };
-        let mut encoder = BatchEncoder::at_level(level, 3, LeaseTime(0x0102));
-        encoder.push(&record);
-        let bytes = encoder.into_bytes();
-        assert_eq!(bytes, unhex(&format!("0{level} {} {in_log}", &HEADER[2..])));
-        assert_eq!(Batch::decode(&bytes).unwrap().records, [record]);
+        let batch = Batch { term: 3, time: LeaseTime(0x0102), records: vec![record] };
+        check_since(if index < 8 { Level::THREE } else { Level::FOUR }, &batch, &in_log);
 
-        table.apply_encoded(index, 3, &bytes).unwrap();
+        table.apply(index, 3, batch);
         let mut behind = Vec::new();
         table.jobs().encode_onto(&mut behind);
         assert_eq!(behind, unhex(&in_snapshot));
@@ -197,8 +202,7 @@ fn the_notes_on_a_lock_lie_in_these_bytes() {
         (2, LockNotes::default(), "056e7300c3a9 00", String::new()),
     ] {
         let batch = Batch { term: 3, time: LeaseTime(0x0102), records: vec![Record::Notes(lock(), Box::new(notes))] };
-        assert_eq!(batch.encode(), unhex(&format!("04 {} 0e {in_log}", &HEADER[2..])));
-        assert_eq!(Batch::decode(&batch.encode()).as_ref(), Ok(&batch));
+        check_since(Level::FOUR, &batch, &format!("0e {in_log}"));
         table.apply(index, 3, batch);
         let mut behind = Vec::new();
         table.residue().encode_records_onto(&mut behind);
@@ -212,8 +216,7 @@ fn the_notes_on_a_lock_lie_in_these_bytes() {
 fn a_renewal_lies_in_these_bytes() {
     let records = vec![Record::Renew { fence: Fence(300), ttl: Ttl::DEFAULT, deadline: LeaseTime(70_000) }];
     let batch = Batch { term: 3, time: LeaseTime(0x0102), records };
-    assert_eq!(batch.encode(), unhex(&format!("04 {} 0c fb2c01 fb3075 fc70110100", &HEADER[2..])));
-    assert_eq!(Batch::decode(&batch.encode()), Ok(batch));
+    check_since(Level::FOUR, &batch, "0c fb2c01 fb3075 fc70110100");
 }
 
 #[test]
@@ -226,27 +229,26 @@ fn a_wait_and_a_result_lie_in_these_bytes() {
         (drop, "0d 056e7300c3a9 01 00 01 00 02 00 03".to_owned()),
     ] {
         let batch = Batch { term: 3, time: LeaseTime(0x0102), records: vec![record] };
-        assert_eq!(batch.encode(), unhex(&format!("04 {} {bytes}", &HEADER[2..])));
-        assert_eq!(Batch::decode(&batch.encode()), Ok(batch));
+        check_since(Level::FOUR, &batch, &bytes);
     }
 }
 
 #[test]
 fn the_encoder_knows_its_size_at_each_step() {
-    let mut encoder = BatchEncoder::new(3, LeaseTime(0x0102));
+    let mut encoder = BatchEncoder::at_level(Level::FLOOR, 3, LeaseTime(0x0102));
     assert_eq!((encoder.records(), encoder.len_bytes()), (0, BATCH_HEADER_BYTES));
     for (position, record) in batch().records.iter().enumerate() {
         encoder.push(record);
         assert_eq!(encoder.records(), position + 1);
     }
     assert_eq!(encoder.len_bytes(), golden().len() / 2);
-    assert_eq!(hex(&encoder.into_bytes()), golden());
+    assert_eq!(hex(&encoder.into_bytes())[2..], golden()[2..]);
 }
 
 #[test]
 fn a_tick_is_a_batch_without_records() {
     let tick = Batch { term: u64::MAX, time: LeaseTime(u64::MAX), records: vec![] };
-    assert_eq!(hex(&tick.encode()), format!("01{}", "ff".repeat(16)));
+    assert_eq!(hex(&tick.encode()), format!("05{}", "ff".repeat(16)));
     assert_eq!(Batch::decode(&tick.encode()), Ok(tick));
 }
 
@@ -258,7 +260,7 @@ fn bytes_that_are_no_whole_batch_are_refused() {
     let newer = [&[Level::NEWEST.0 + 1], &bytes[1..]].concat();
     assert_eq!(Batch::decode(&newer), Err(BatchError::Version(newer[0])));
     let boundaries = {
-        let mut encoder = BatchEncoder::new(3, LeaseTime(0));
+        let mut encoder = BatchEncoder::at_level(Level::FLOOR, 3, LeaseTime(0));
         batch().records.iter().fold(vec![BATCH_HEADER_BYTES], |mut ends, record| {
             encoder.push(record);
             ends.push(encoder.len_bytes());
@@ -287,17 +289,14 @@ fn a_record_with_a_text_out_of_bounds_does_not_decode() {
 fn no_bytes_that_pass_for_a_batch_can_stop_a_node() {
     let renewal = Record::Renew { fence: hold().fence, ttl: Ttl::DEFAULT, deadline: LeaseTime(9) };
     let renewed = Batch { records: vec![Record::Hold(hold()), renewal, Record::Hold(hold())], ..batch() };
-    mutations::check_mutations(&[batch().encode(), renewed.encode()], |bytes| {
+    mutations::check_mutations(&[unhex(&golden()), batch().encode(), renewed.encode()], |bytes| {
         let Ok(batch) = Batch::decode(&bytes) else { return };
-        // Not at level 1: there a shared hold with a TTL of 0, which no node writes, reads as one of the first release.
-        let mut again = batch.encode();
-        again[0] = lockstead_core::Level::NEWEST.0;
-        assert_eq!(Batch::decode(&again).as_ref(), Ok(&batch));
+        assert_eq!(Batch::decode(&batch.encode()).as_ref(), Ok(&batch));
         let mut table = Table::default();
         for index in 1..3 {
             table.apply(index, batch.term, batch.clone());
         }
-        assert!(table.label(2) <= 2 && table.expired(table.time()).count() <= table.live_records());
+        assert!(table.snapshot_index(2) <= 2 && table.expired(table.time()).count() <= table.live_records());
         assert_eq!(Table::from_residue(&table.residue()).residue(), table.residue());
     });
 }

@@ -52,7 +52,7 @@ fn labelled(number: u64) -> Hold {
 fn apply(table: &mut Table, numbers: Range<u64>, record: impl Fn(u64) -> Record) {
     let numbers: Vec<_> = numbers.collect();
     for numbers in numbers.chunks(RECORDS) {
-        let mut encoder = BatchEncoder::new(1, LeaseTime(0));
+        let mut encoder = BatchEncoder::at_level(lockstead_core::Level::FLOOR, 1, LeaseTime(0));
         for number in numbers {
             encoder.push(&record(*number));
         }

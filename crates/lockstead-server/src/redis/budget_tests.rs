@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::join_all;
+use lockstead_core::insight::{QueueReport, QueuesAsk};
 use lockstead_core::{
     Batch, Caller, Extent, Fence, Hold, Keys, LeaseTime, LockKey, LockName, Metadata, Mode, Op, Record, Table, Token,
-    Ttl, Via, Waits, WallTime,
+    Ttl, Via, WallTime,
 };
 use lockstead_raft::SubmitError;
 use tokio::time::Instant;
@@ -61,7 +62,7 @@ impl Locks for CountingNode {
         Ok(show(&self.table))
     }
 
-    async fn waits(&self, _shown_max: usize, _time_left: Duration) -> Result<Waits, SubmitError> {
+    async fn queues(&self, _ask: QueuesAsk, _time_left: Duration) -> Result<QueueReport, SubmitError> {
         Err(SubmitError::NoLeader)
     }
 }

@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use lockstead_api::{ClusterAnswer, MemberAnswer, MemberError, MemberRequest, SnapshotAnswer};
+use lockstead_core::insight::{QueueReport, QueuesAsk};
 use lockstead_core::{
     Caller, ClusterId, Fence, Grant, HolderView, Keys, Metadata, Mode, Op, Outcome, OwnerName, Table, TermsView, Token,
-    Ttl, Waits, WallTime,
+    Ttl, WallTime,
 };
 use lockstead_raft::{LeaderView, LeaderWork, NotReady, Reply, SnapshotError, SubmitError};
 use lockstead_server::{Admin, Locks};
@@ -47,7 +48,7 @@ pub(crate) struct Known {
     pub(crate) cluster_id: Option<ClusterId>,
     pub(crate) readiness: Result<(), NotReady>,
     pub(crate) table: Result<Table, SubmitError>,
-    pub(crate) waits: Result<Waits, SubmitError>,
+    pub(crate) waits: Result<QueueReport, SubmitError>,
     /// If it is set, the leader never says who waits and changes no member, and each such call is reported here.
     pub(crate) unanswered_waits: Option<mpsc::UnboundedSender<()>>,
     pub(crate) view: ClusterAnswer,
@@ -121,12 +122,12 @@ impl Locks for FakeNode {
         self.known.lock().unwrap().table.as_ref().map(show).map_err(Clone::clone)
     }
 
-    async fn waits(&self, shown_max: usize, _time_left: Duration) -> Result<Waits, SubmitError> {
+    async fn queues(&self, ask: QueuesAsk, _time_left: Duration) -> Result<QueueReport, SubmitError> {
         if self.known.lock().unwrap().unanswered_waits.as_ref().is_some_and(|asked| asked.send(()).is_ok()) {
             return std::future::pending().await;
         }
         let mut waits = self.known.lock().unwrap().waits.clone()?;
-        waits.shown.truncate(shown_max);
+        waits.shown.truncate(ask.shown_max);
         Ok(waits)
     }
 }

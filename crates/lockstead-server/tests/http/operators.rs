@@ -1,9 +1,10 @@
 //! What operators ask about locks: list, check, waiting, break.
 
 use lockstead_api::ListAnswer;
+use lockstead_core::insight::{QueueReport, QueueSummary};
 use lockstead_core::{
     Batch, BreakReason, Broken, Cooldown, Extent, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Op,
-    Outcome, Record, Table, Token, Ttl, WaitedFor, Waits, WallTime,
+    Outcome, Record, Table, Token, Ttl, WaitedFor, WallTime,
 };
 use lockstead_raft::SubmitError;
 
@@ -107,7 +108,8 @@ async fn waits_are_shown_by_the_leader_or_not_at_all() {
     let waits = server.get("/v1/locks/waiting").await;
     assert_eq!((waits.status, waits.code().as_str()), (503, "no_leader"));
     let shown = ["a", "b"].map(|name| WaitedFor { lock: lock(name), waiting: 2, longest_wait_ms: 70 });
-    let known = Waits { requests: 4, locks: 2, longest_wait_ms: 70, shown: shown.into() };
+    let shown = shown.map(|waited_for| QueueSummary { waited_for, standbys: 0, chain: Vec::new() }).into();
+    let known = QueueReport { requests: 4, locks: 2, longest_wait_ms: 70, shown, ..QueueReport::default() };
     server.node.known.lock().unwrap().waits = Ok(known);
     let waits = server.get("/v1/locks/waiting?limit=1").await;
     let expected = concat!(

@@ -1,7 +1,7 @@
 //! Followers whose disks hang. They could answer heartbeats, but must not pass for a quorum.
 
 use lockstead_api::MemberChange;
-use lockstead_raft::MemberError;
+use lockstead_api::MemberError;
 
 use super::*;
 use crate::faults::Damage;

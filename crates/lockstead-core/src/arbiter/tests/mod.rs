@@ -42,6 +42,7 @@ use std::fmt::Write as _;
 use self::show::*;
 use super::*;
 
+use crate::insight::{Chains, QueuesAsk};
 use crate::jobs::{
     Due, Failure, Job, JobAction, JobChange, JobNotes, JobRefusal, JobSetting, Pause, Run, RunResult, Schedule,
 };
@@ -344,11 +345,17 @@ impl Script {
         format!("waiting={waiting} pending={pending} wait_end={wait_end:?} live={}", self.table.live_records())
     }
 
+    /// The requests that are pending or waiting.
+    fn open_requests(&self) -> impl Iterator<Item = RequestNumber> {
+        self.arbiter.pending.iter().map(|(_, request)| request.number).chain(self.arbiter.queues.numbers())
+    }
+
     fn waits(&self, shown_max: usize) -> Vec<String> {
-        let waits = self.arbiter.waits(shown_max, LocalTime(self.now_ms));
+        let survey = self.arbiter.survey(&Table::default(), LocalTime(self.now_ms), WallTime(0));
+        let waits = Chains::new(survey).report(&QueuesAsk::of_all(shown_max));
         let line = |lock: WaitedFor| format!("{} {} for {}", lock.lock.name(), lock.waiting, lock.longest_wait_ms);
         let head = format!("{} for {} locks, {}", waits.requests, waits.locks, waits.longest_wait_ms);
-        std::iter::once(head).chain(waits.shown.into_iter().map(line)).collect()
+        std::iter::once(head).chain(waits.shown.into_iter().map(|queue| line(queue.waited_for))).collect()
     }
 
     fn submit(&mut self, words: &[&str]) {
@@ -463,7 +470,7 @@ impl Script {
             self.lag.table.get_or_insert_with(|| self.table.clone());
             self.lag.lacks.push_back((self.index, batch.clone()));
         }
-        self.table.apply(self.index, self.arbiter.term(), batch);
+        self.table.apply(self.index, self.arbiter.term, batch);
         assert_eq!(round.changes.counts, Some(overlay::Counts::of(&self.table)), "later rounds would count wrongly");
         self.arbiter.appended(&mut round, self.index);
         self.catch_up();

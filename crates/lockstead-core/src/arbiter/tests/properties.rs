@@ -355,7 +355,7 @@ impl World {
 
     /// Every request is answered once, cancelled, or still there.
     fn close(self) {
-        let open: BTreeSet<_> = self.script.arbiter.close().into_iter().map(|number| number.0).collect();
+        let open: BTreeSet<_> = self.script.open_requests().map(|number| number.0).collect();
         assert!(open.is_disjoint(&self.model.answered) && open.is_disjoint(&self.cancelled));
         let known: BTreeSet<_> = &(&open | &self.model.answered) | &self.cancelled;
         assert!((1..=self.submitted).all(|number| known.contains(&number)), "requests were lost");

@@ -264,16 +264,10 @@ fn the_last_fence_is_a_limit() {
 }
 
 #[test]
-fn close_names_every_request_not_yet_answered() {
-    let mut script = Script::default();
-    for line in ["1 acquire - L", "2 acquire - L wait=5000", "3 acquire - L wait=5000 rid=R", "go"] {
-        script.run(line);
-    }
-    for line in ["4 acquire - L wait=5000 rid=R", "go", "5 acquire - L", "9 get L"] {
-        script.run(line);
-    }
-    assert_eq!(script.arbiter.term(), 7);
-    assert_eq!(script.arbiter.close(), [2, 3, 4, 5, 9].map(RequestNumber));
+fn below_the_floor_nothing_is_granted() {
+    let mut script = Script::new(7, Limits::default(), &Residue { level: Level::FOUR, ..Residue::default() });
+    script.run("1 acquire - L");
+    assert_eq!(script.run("go"), ["1 NeedsUpgrade"]);
 }
 
 /// Runs rounds until nothing is pending; gives the size of each batch.

@@ -354,8 +354,8 @@ proptest! {
                 let mut highest: BTreeMap<_, _> = done.iter().map(|(lock, done)| (lock.clone(), done.last().copied())).collect();
                 for Answer { number, outcome, .. } in others.into_iter().chain(refusals) {
                     let (op, fence) = &asked[usize::try_from(number.0).unwrap()];
-                    let done = done.entry(op.lock().clone()).or_default();
-                    let highest = highest.entry(op.lock().clone()).or_default();
+                    let done = done.entry(op.locks().next().unwrap().clone()).or_default();
+                    let highest = highest.entry(op.locks().next().unwrap().clone()).or_default();
                     match (op, outcome) {
                         (Op::Acquire(acquire), Outcome::Granted(grant)) => if let Some(period) = acquire.period() {
                             prop_assert!(done.last() < Some(&period), "{period:?} after {done:?}");
@@ -370,7 +370,7 @@ proptest! {
                         _ => {}
                     }
                 }
-                log.extend(round.batch.clone().map(|batch| (script.arbiter.term(), batch.into_bytes())));
+                log.extend(round.batch.clone().map(|batch| (script.arbiter.term, batch.into_bytes())));
                 script.apply();
                 if !script.arbiter.has_pending() {
                     break;
@@ -385,7 +385,7 @@ proptest! {
                     table.apply_encoded(index, *term, batch).unwrap();
                 }
                 prop_assert_eq!(&table, &script.table);
-                script.arbiter = Arbiter::new(script.arbiter.term() + 1, limits);
+                script.arbiter = Arbiter::new(script.arbiter.term + 1, limits);
             }
         }
     }

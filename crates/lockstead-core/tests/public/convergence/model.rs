@@ -44,7 +44,7 @@ impl State {
                 .map(|hold| ((hold.lock.clone(), hold.fence), (hold.clone(), stated(hold))))
                 .collect(),
             residue: table.residue(),
-            label: table.label(applied),
+            label: table.snapshot_index(applied),
             live_records: table.live_records(),
             live_bytes: table.live_bytes(),
         }

@@ -160,7 +160,7 @@ impl Replica {
     }
 
     fn capture(&self) -> Snapshot {
-        let label = self.table.label(self.applied);
+        let label = self.table.snapshot_index(self.applied);
         let mut residue = self.table.residue();
         if self.reading == Reading::RetiredForgotten {
             residue.retired.clear();

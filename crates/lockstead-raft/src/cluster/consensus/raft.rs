@@ -131,8 +131,8 @@ pub(crate) fn raft_config(timing: Timing) -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         // That module also purges the log, because openraft's limit counts entries and ignores their size.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // A follower below level 3 gets one append per round trip. With few entries in each, a distant one would fall
-        // behind for good. Their bytes are limited when they are read and sent.
+        // Few appends are unanswered at a time. With few entries in each, a distant follower would fall behind for good.
+        // Their bytes are limited when they are read and sent.
         max_payload_entries: 4_096,
         // A stream of appends asks for a new entry as soon as the log store has it.
         broadcast_submitted_on_append: Some(true),

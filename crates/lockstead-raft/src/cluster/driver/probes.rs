@@ -139,7 +139,6 @@ pub(crate) async fn learn_cluster_time(node: &Node) {
     while polls.next().await.is_some() && !is_known() {}
 }
 
-/// The link sends no call that is above the member's level.
 async fn poll(node: &Node, id: NodeId, member: &Member) {
     let sent = node.now();
     let ask = |call| node.poll_links.ask(id, member, call, node.timing.answer(), pending());

@@ -102,8 +102,7 @@ async fn ask(node: &Node, id: NodeId, member: &Member) -> Result<(), DialError> 
     verdict
 }
 
-/// Asks how much a voter has applied, unless this node has met a leader since its start. A voter below level 3 can't be
-/// asked.
+/// Asks how much a voter has applied, unless this node has met a leader since its start.
 async fn ask_for_applied(node: &Node, id: NodeId, member: &Member) -> Result<(), LinkError> {
     if node.view().start_point().is_some() {
         return Ok(());

@@ -10,7 +10,7 @@ use super::Requests;
 use super::reply::Reply;
 use crate::cluster::node::Leader;
 use crate::error::SubmitError;
-use crate::host::{Clock, ClockPair};
+use crate::host::{Clock, ClockPair, SystemClock};
 
 /// A reply that its client has not been sent yet. Dropping it gives its grant back.
 pub struct Undelivered<'a> {
@@ -40,12 +40,14 @@ impl Requests {
     }
 }
 
-impl<'a> Undelivered<'a> {
-    /// A reply that was received just now, and whose grant is never given back.
-    pub(crate) fn new(reply: Reply, clock: &'a dyn Clock) -> Self {
-        Self { reply, clock, received: clock.elapsed(), grant: PendingGrant(None) }
+/// A reply that no leader has made, so it has no grant to give back.
+impl From<Reply> for Undelivered<'_> {
+    fn from(reply: Reply) -> Self {
+        Self { reply, clock: &SystemClock, received: SystemClock.elapsed(), grant: PendingGrant(None) }
     }
+}
 
+impl Undelivered<'_> {
     /// The reply as it is.
     #[must_use]
     pub fn peek(&self) -> &Reply {

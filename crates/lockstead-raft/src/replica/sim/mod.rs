@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use lockstead_api::MembershipId;
+use lockstead_core::events::Ring;
 use lockstead_core::{ClusterId, HoldOff, NodeId, Residue, Table, WallTime};
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver as _;
@@ -24,10 +25,11 @@ use crate::admin::lifecycle::{Backup, Begun, NewLineage, RecoverError, RestoreEr
 use crate::cluster::consensus::{Term, last_quorum_ack, voters_in_force};
 use crate::config::ReplicaConfig;
 use crate::error::OpenError;
-use crate::host::{Anchor, FRAME_BUDGET_BYTES, Host};
+use crate::host::{Anchor, FRAME_BUDGET_BYTES, Host, SystemClock};
 pub use crate::host::{Bounds, Clock, ClockPair, Entropy, Listener, Network, Socket, StallPoint, Stalls};
 use crate::replica::Replica;
 use crate::replica::bugs::{Bug, NAMED, parse};
+use crate::storage::feed::Feed;
 use crate::storage::identity::Identity;
 use crate::types::{BatchBytes, Entry};
 
@@ -131,7 +133,13 @@ pub fn bugs() -> impl Iterator<Item = &'static str> {
     NAMED.into_iter().filter(|(_, bug)| *bug != Bug::NoSync).map(|(name, _)| name)
 }
 
-/// Founds a cluster of level 1, as an earlier release would have.
+/// An empty feed, for a test's stand-in for a replica.
+#[must_use]
+pub fn empty_feed() -> Feed {
+    Feed::new(Arc::new(SystemClock), Ring::default())
+}
+
+/// Founds a cluster from a backup of level 1.
 ///
 /// # Errors
 /// As [`Replica::restore`].

@@ -156,8 +156,8 @@ impl Feed {
     }
 
     /// The past holds. It may lack the latest ones while a [`HistoryView`] exists.
-    #[must_use]
-    pub fn history(&self) -> &History {
+    #[cfg(test)]
+    pub(crate) fn history(&self) -> &History {
         self.past.history()
     }
 

@@ -92,6 +92,7 @@ impl Past {
         }
     }
 
+    #[cfg(test)]
     pub(super) fn history(&self) -> &History {
         &self.history
     }

@@ -16,11 +16,16 @@ use super::*;
 /// Later than any clock that runs these tests, so that the history is complete from before it.
 const MIDNIGHT: u64 = 100_000_000_000_000;
 
-#[derive(Default)]
 struct Node {
     table: Table,
     feed: Feed,
     index: u64,
+}
+
+impl Default for Node {
+    fn default() -> Self {
+        Self { table: Table::default(), feed: crate::sim::empty_feed(), index: 0 }
+    }
 }
 
 impl Node {

@@ -42,28 +42,6 @@ fn server() -> (Arc<CallServer<FakeNode>>, mpsc::UnboundedReceiver<Asked>) {
     (Arc::new(CallServer { service, state: Mutex::default(), wake: Notify::new(), room: Notify::new() }), asked)
 }
 
-#[test]
-fn a_call_has_these_bytes() {
-    let mut bytes = Vec::new();
-    append_frame(&mut bytes, &submit(9, "l")).unwrap();
-    let default_l = b"default\0l";
-    let head = [
-        0, 0, 0, 29, 1, /* ask */ 0, /* number */ 9, /* lock */ 0, /* trusted */ 0,
-        /* acquire */ 0, /* name's length */ 9,
-    ];
-    assert_eq!(bytes[..11], head);
-    assert_eq!(&bytes[11..20], default_l);
-    let ttl_30_s = [251, 0x30, 0x75];
-    assert_eq!(bytes[20..23], ttl_30_s);
-    assert_eq!(
-        bytes[23..],
-        [
-            /* wait, queued, owner, id, delay, labels, unless done */ 0, 0, 0, 0, 0, 0, 0,
-            /* time left */ 251, 0x88, 0x13
-        ]
-    );
-}
-
 #[tokio::test]
 async fn each_call_gets_its_answer() {
     let (_node, mut asked, mut connection) = linked().await;

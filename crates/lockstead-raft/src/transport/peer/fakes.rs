@@ -79,14 +79,14 @@ pub(super) fn acquire(name: &str) -> PeerCall {
         sequence: None,
         holds: None,
     });
-    PeerCall::Lock(Caller::Trusted, op)
+    PeerCall::decide(Caller::Trusted, op)
 }
 
 pub(super) fn granted(fence: u64, fresh: bool) -> PeerAnswer {
     let ttl = Ttl::from_request(None, 60_000).unwrap();
     let grant =
         Grant { fence: Fence(fence), token: Token([7; 16]), ttl, left_ms: 30_000, renewed: false, term: 3, fresh };
-    PeerAnswer::Decided { outcome: Outcome::Granted(grant), waited_ms: 0 }
+    PeerAnswer::of_all(vec![Ok((Outcome::Granted(grant), 0))])
 }
 
 pub(super) fn give_back(name: &str, fence: u64) -> GiveBack {
@@ -265,7 +265,7 @@ impl PeerService for FakeNode {
 
     async fn answer(&self, call: PeerCall, time_left: Duration) -> PeerAnswer {
         match call {
-            PeerCall::Lock(_, op) => self.decide(op.lock().clone(), time_left).await,
+            PeerCall::Lock4(_, op, _) => self.decide(op.locks().next().unwrap().clone(), time_left).await,
             PeerCall::Change(_) => {
                 drop(self.0.asked.send(Asked::Change));
                 let _given_up = GivenUp(self);

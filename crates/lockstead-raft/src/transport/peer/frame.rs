@@ -20,8 +20,6 @@ use super::starts::PeerProcess;
 use crate::host::Socket;
 
 /// The most bytes of a frame, version byte included: a snapshot with all keys, job records and notes on locks fits.
-/// Nodes of level 1 take 16 MiB, which is enough without jobs, and those of levels 2 and 3 take 25 MiB, enough without notes.
-/// Those of level 4 take 36 MiB, enough without the reserves.
 pub(super) const FRAME_BYTES_MAX: usize = 40 << 20;
 /// The most bytes of a frame before both ends know each other.
 const HELLO_BYTES_MAX: usize = 64 << 10;
@@ -344,11 +342,8 @@ mod tests {
         };
         let mut frame = Vec::new();
         append_frame(&mut frame, &Keys::from((0..KEYS_MAX).map(key).collect::<Vec<_>>())).unwrap();
-        assert!(frame.len() <= 16 << 20, "too large for nodes of level 1");
         let with_jobs = frame.len() as u64 + lockstead_core::jobs::JOBS_BYTES_MAX + (1 << 20);
-        assert!(with_jobs <= 25 << 20, "too large for nodes of level 2");
         let notes = PAUSES_MAX * PAUSE_BYTES_MAX + SEQUENCES_MAX * SEQUENCE_BYTES_MAX;
-        assert!(with_jobs + notes <= 36 << 20, "too large for nodes of level 4");
         let reserves = lockstead_core::Limits::reserve(lockstead_core::jobs::JOBS_BYTES_MAX + notes);
         assert!(with_jobs + notes + reserves <= FRAME_BYTES_MAX as u64);
     }

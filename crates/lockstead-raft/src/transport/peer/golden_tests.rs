@@ -14,7 +14,7 @@ use lockstead_core::{
     Acquire, Break, BreakReason, Broken, Caller, Cancel, ClusterId, Cooldown, Extent, Fence, Get, GiveBack, Grant,
     HeldBy, HolderView, Incarnation, KeyAction, KeyChange, KeyHash, KeyName, Level, Limited, LockKey, LockName,
     LockView, Metadata, Mode, Op, Outcome, OwnerName, Proof, Readable, Release, Renew, Renewal, RequestId, Share,
-    TermsView, Token, Ttl, Unshown, Via, WaitedFor, WaiterView, Waits, WallTime,
+    TermsView, Token, Ttl, Unshown, Via, WaitedFor, WaiterView, WallTime,
 };
 use openraft::EntryPayload;
 use openraft::raft::{
@@ -72,11 +72,33 @@ fn check<T: Serialize + DeserializeOwned>(message: &T, body: &str) {
 }
 
 fn encode_again<T: Serialize + DeserializeOwned>(content: &[u8]) {
-    if let Ok(message) = decode::<T>(content) {
+    // A mutation may give a form that is only read, which every encoder refuses.
+    if let Ok(message) = decode::<T>(content)
+        && !serde_json::to_vec(&message).is_err_and(|why| why.to_string().contains("cannot be serialized"))
+    {
         let mut frame = Vec::new();
         append_frame(&mut frame, &message).unwrap();
         decode::<T>(&frame[4..]).unwrap();
     }
+}
+
+/// A body that only 0.5 to 0.7 send is read as this message.
+fn check_read<T: DeserializeOwned + PartialEq + Debug>(message: &T, body: &str) {
+    let body = format!("01{}", body.replace(' ', ""));
+    let content: Vec<_> =
+        (0..body.len()).step_by(2).map(|at| u8::from_str_radix(&body[at..at + 2], 16).unwrap()).collect();
+    assert_eq!(decode::<T>(&content).unwrap(), *message);
+    CHECKED.with_borrow_mut(|checked| checked.push((content, |content| drop(decode::<T>(content)))));
+}
+
+fn decided(outcome: Outcome) -> PeerAnswer {
+    PeerAnswer::of_all(vec![Ok((outcome, 5))])
+}
+
+/// Checks a request without extras: in today's call, and in the one that 0.5 to 0.7 send.
+fn check_request(op: Op, body: &str) {
+    check_equal(&PeerCall::decide(Caller::Trusted, op.clone()), &format!("0d 00 {body} 00"));
+    check_read(&PeerCall::Lock2(Caller::Trusted, op), &format!("0a 00 {body}"));
 }
 
 /// As of [`check`], and what is read back is equal.
@@ -203,7 +225,7 @@ fn calls_lie_in_these_bytes() {
         let ask = LinkCall::Ask { number: 6, call: SentCall::Owned(call), time_left_ms: 300 };
         check_equal(&ask, &format!("00 06 {body} fb2c01"));
     };
-    let check_op = |op: Op, body: &str| check_call(PeerCall::decide(Caller::Trusted, op), &format!("00 00 {body}"));
+    let check_op = |op: Op, body: &str| check_read(&PeerCall::Lock(Caller::Trusted, op), &format!("00 00 {body}"));
     let acquire = Acquire {
         lock: lock(),
         ttl: Ttl::DEFAULT,
@@ -239,14 +261,13 @@ fn calls_lie_in_these_bytes() {
     check_equal(&LinkCall::Ping, "03");
     let key = Caller::Key(KeyHash([0xcd; 32]));
     let hash = "cd".repeat(32);
-    check_call(PeerCall::Lock(key, Op::Get(Get { lock: lock() })), &format!("00 01 {hash} 03 {LOCK}"));
+    check_read(&PeerCall::Lock(key, Op::Get(Get { lock: lock() })), &format!("00 01 {hash} 03 {LOCK}"));
     let revoke = KeyChange::new(KeyName::parse("me").unwrap(), KeyAction::Revoke);
     check_op(Op::Key(revoke), "06 026d65 07 6b657973006d65 02");
     check_call(PeerCall::Record { node_id: 2, member: member() }, &format!("02 02 {MEMBER}"));
     check_call(PeerCall::Restate, "03");
     check_call(PeerCall::Eligibility, "04");
     check_call(PeerCall::ReadPoint, "05");
-    check_call(PeerCall::Waits { shown_max: 9 }, "06 09");
     check_call(PeerCall::Raise(Level::TWO), "07 02");
     check_call(PeerCall::Mark(Level::TWO), "08 02");
     check_call(PeerCall::Status, "09");
@@ -259,8 +280,8 @@ fn calls_lie_in_these_bytes() {
     check_call(PeerCall::Script(crate::ScriptCall::Find(vec![7])), "14 01 01 07");
     check_call(PeerCall::Script(crate::ScriptCall::Flush), "14 02");
     check_call(
-        PeerCall::Queues(QueuesAsk { lock: Some(lock()), ..QueuesAsk::of_all(9) }),
-        &format!("12 00 01 {LOCK} 09"),
+        PeerCall::Chains(QueuesAsk { lock: Some(lock()), ..QueuesAsk::of_all(9) }),
+        &format!("15 00 01 {LOCK} 09"),
     );
     check_call(PeerCall::Chains(QueuesAsk::of_all(9)), "15 00 00 09");
     check_call(PeerCall::Refusals(vec![(lock(), 7)]), &format!("16 01 {LOCK} 07"));
@@ -271,7 +292,7 @@ fn calls_lie_in_these_bytes() {
 }
 
 #[test]
-fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
+fn requests_and_outcomes_with_terms_lie_in_these_bytes() {
     let acquire = Acquire {
         lock: lock(),
         ttl: Ttl::DEFAULT,
@@ -290,15 +311,11 @@ fn only_requests_and_outcomes_of_level_2_get_the_new_frames() {
         holds: None,
     };
     let pool = Acquire { extent: Extent::of_pool(Share::SHARED, vec![lock()]), ..acquire.clone() };
-    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(pool));
-    assert_eq!(call.level(), Level::THREE);
-    check_equal(&call, &format!("0a 00 00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 03 00 01 {LOCK} 00"));
-    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire));
-    assert_eq!(call.level(), Level::TWO);
-    check_equal(&call, &format!("0a 00 00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 01 010208 00 00"));
+    check_request(Op::Acquire(pool), &format!("00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 03 00 01 {LOCK} 00"));
+    check_request(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 00 00 0a 00 00 01 01 010208 00 00"));
     let held = HeldBy { unshown: Unshown { holders: 3, permits: 4 }, lock: Some(lock()), ..HeldBy::default() };
-    check_equal(&PeerAnswer::decided(Outcome::Held(held), 5), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 00 05"));
-    check_equal(&PeerAnswer::decided(Outcome::NeedsUpgrade, 5), "0e 0e 05");
+    check_equal(&decided(Outcome::Held(held)), &format!("0e 01 00 00 00 00 0304 01 {LOCK} 00 05"));
+    check_equal(&decided(Outcome::NeedsUpgrade), "0e 0e 05");
 }
 
 #[test]
@@ -323,24 +340,20 @@ fn polls_and_cancels_lie_in_these_bytes() {
         holds: None,
     };
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(acquire.clone()));
-    assert_eq!(call.level(), Level::FOUR);
     check_equal(&call, &format!("0d 00 00 {LOCK} fb3075 08 09 00 01 {id} 0a 00 00 00 00 00 01 00"));
     let call = PeerCall::decide(Caller::Trusted, Op::Acquire(Acquire { sequence: Some(11), ..acquire.clone() }));
     check_equal(&call, &format!("0d 00 00 {LOCK} fb3075 08 09 00 01 {id} 0a 00 00 00 00 00 02 00 01 0b"));
     let holds = Some(CallerHolds::parse(b"7, 8?, ?").into());
     let plain = Acquire { continued: false, ..acquire.clone() };
-    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(Acquire { holds, ..plain.clone() }));
+    let call = PeerCall::decide(Caller::Trusted, Op::Acquire(Acquire { holds, ..plain }));
     let bytes = format!("0d 00 00 {LOCK} fb3075 08 09 00 01 {id} 0a 00 00 00 00 00 01 02 02 0700 0801 01");
-    check_equal(&call.clone().without_hints_above(Level::FIVE), &bytes);
-    assert_eq!(call.without_hints_above(Level::FOUR), PeerCall::Lock(Caller::Trusted, Op::Acquire(plain)));
-    let too_old = PeerCall::Lock2(Caller::Trusted, Op::Acquire(acquire));
-    std::panic::catch_unwind(|| append_frame(&mut Vec::new(), &too_old)).expect_err("the flag was dropped");
+    check_equal(&call, &bytes);
+    let without_extras = PeerCall::Lock4(Caller::Trusted, Op::Acquire(acquire), Vec::new());
+    std::panic::catch_unwind(|| append_frame(&mut Vec::new(), &without_extras)).expect_err("the flag was dropped");
     let cancel = Cancel { lock: lock(), extent: Extent::default(), request_id, except_fence: Some(Fence(7)) };
-    let call = PeerCall::decide(Caller::Trusted, Op::Cancel(cancel));
-    assert_eq!(call.level(), Level::FOUR);
-    check_equal(&call, &format!("0a 00 0a {LOCK} 00 {id} 01 07"));
-    check_equal(&PeerAnswer::decided(Outcome::Cancelled, 5), "0e 18 05");
-    check_equal(&PeerAnswer::decided(Outcome::CancelNoted, 5), "0e 19 05");
+    check_request(Op::Cancel(cancel), &format!("0a {LOCK} 00 {id} 01 07"));
+    check_equal(&decided(Outcome::Cancelled), "0e 18 05");
+    check_equal(&decided(Outcome::CancelNoted), "0e 19 05");
 }
 
 #[test]
@@ -353,9 +366,7 @@ fn changes_of_notes_and_their_outcomes_lie_in_these_bytes() {
         (NoteChange::Resume, "01"),
         (NoteChange::ResetSequence(Fence(7)), "02 07"),
     ] {
-        let call = PeerCall::decide(Caller::Trusted, Op::Note(lock(), change));
-        assert_eq!(call.level(), Level::FOUR);
-        check_equal(&call, &format!("0a 00 0b {LOCK} {bytes}"));
+        check_request(Op::Note(lock(), change), &format!("0b {LOCK} {bytes}"));
     }
     let pause = LockPause { pause: Pause { reason, at: WallTime(7), by: None }, until: Some(WallTime(8)) };
     let last = Sequenced { number: 6, fence: Fence(7), at: WallTime(8), key: None, labels: Metadata::default() };
@@ -366,7 +377,7 @@ fn changes_of_notes_and_their_outcomes_lie_in_these_bytes() {
         (Outcome::LimitExceeded { what: Limited::SequencesOfKey, limit: 1, current: 2 }, "02 09 01 02".to_owned()),
         (Outcome::FailedCheck("w".to_owned()), "1d 0177".to_owned()),
     ] {
-        check_equal(&PeerAnswer::decided(outcome, 5), &format!("0e {bytes} 05"));
+        check_equal(&decided(outcome), &format!("0e {bytes} 05"));
     }
 }
 
@@ -383,7 +394,7 @@ fn terms_and_grants_from_pools_lie_in_these_bytes() {
     }
     let (fence, token, ttl) = (Fence(9), Token([0xab; 16]), Ttl::DEFAULT);
     let grant = Grant { fence, token, ttl, left_ms: 7, renewed: false, term: 3, fresh: true };
-    let answer = PeerAnswer::decided(Outcome::GrantedFromPool(grant, lock()), 5);
+    let answer = decided(Outcome::GrantedFromPool(grant, lock()));
     check_equal(&answer, &format!("0e 17 09 {TOKEN} fb3075 07 00 03 01 {LOCK} 05"));
 }
 
@@ -393,17 +404,23 @@ fn swaps_lie_in_these_bytes() {
     let (id, open) =
         (format!("10 {}", "30".repeat(16)), Standing::Open { fence: Fence(7), request_id: request_id.clone() });
     let step = Step { lock: lock(), expected: open, change: Some(Change::Retime(Ttl::DEFAULT, Metadata::default())) };
-    let call = PeerCall::decide(Caller::Trusted, Op::Swap(Swap { request_id, steps: vec![step] }));
-    check_equal(&call, &format!("0a 00 08 {id} 01 {LOCK} 01 07 {id} 01 01 fb3075 00"));
-    check_equal(&PeerAnswer::decided(Outcome::Swapped, 5), "0e 14 05");
-    check_equal(&PeerAnswer::decided(Outcome::Seen(vec![Found::free()]), 5), "0e 15 01 00 00 00 05");
+    check_request(
+        Op::Swap(Swap { request_id, steps: vec![step] }),
+        &format!("08 {id} 01 {LOCK} 01 07 {id} 01 01 fb3075 00"),
+    );
+    check_equal(&decided(Outcome::Swapped), "0e 14 05");
+    check_equal(&decided(Outcome::Seen(vec![Found::free()])), "0e 15 01 00 00 00 05");
     check_equal(&Extent::via(Via::Terraform), "02 02");
 }
 
 #[test]
 fn outcomes_lie_in_these_bytes() {
     let check_outcome = |outcome: Outcome, body: &str| {
-        check_equal(&PeerAnswer::decided(outcome, 5), &format!("00 {body} 05"));
+        let today = decided(outcome.clone());
+        let mut frame = Vec::new();
+        append_frame(&mut frame, &today).unwrap();
+        assert_eq!(decode::<PeerAnswer>(&frame[4..]).unwrap(), today);
+        check_read(&PeerAnswer::Decided { outcome, waited_ms: 5 }, &format!("00 {body} 05"));
     };
     let grant = Grant {
         fence: Fence(300),
@@ -461,13 +478,11 @@ fn answers_lie_in_these_bytes() {
     check(PeerAnswer::Founding, "09");
     check(PeerAnswer::ReadPoint { index: 258 }, "0a fb0201");
     let waited_for = WaitedFor { lock: lock(), waiting: 2, longest_wait_ms: 7 };
-    let waits = Waits { requests: 5, locks: 4, longest_wait_ms: 8, shown: vec![waited_for.clone()] };
-    check(PeerAnswer::Waits(waits), &format!("0b 05 04 08 01 {LOCK} 02 07"));
     let link =
         Link { lock: Some(lock()), waiting_ms: 3, hold: Some((Fence(4), 5)), is_in_cycle: true, ..Link::default() };
     let shown = vec![QueueSummary { waited_for, standbys: 6, chain: vec![link] }];
     let report = QueueReport { requests: 1, standbys: 2, locks: 3, longest_wait_ms: 4, cycles: 5, shown };
-    let mut newer = report.clone();
+    let mut newer = report;
     newer.shown[0].chain[0].extras = vec![
         LinkExtra::Certain,
         LinkExtra::Kept,
@@ -481,10 +496,6 @@ fn answers_lie_in_these_bytes() {
     );
     assert_eq!(PeerAnswer::chains(newer.clone()).into_report(), Some(newer));
     check(PeerAnswer::Counted, "18");
-    check(
-        PeerAnswer::Queues(report),
-        &format!("14 01 02 03 04 05 01 {LOCK} 02 07 06 01 01 {LOCK} 03 01 04 05 00 00 01"),
-    );
     let locks = vec![(lock(), Figures { waited_ms: 1, held_ms: 2, refusals: 3, expiries: 4, holds: 5 })];
     let top = Top { since: WallTime(9), is_approximate: true, locks, prefixes: Vec::new() };
     check(PeerAnswer::Top(top), &format!("15 09 01 01 {LOCK} 01 02 03 04 05 00"));

@@ -13,7 +13,7 @@ fn host() -> FakeNode {
 }
 
 fn hello(purpose: Purpose) -> Hello {
-    let version = "1.2.3".to_owned();
+    let version = VERSION.to_owned();
     Hello { protocol: PROTOCOL, cluster: Some(HOME), from: card(2), to: Some((1, Incarnation(1))), purpose, version }
 }
 
@@ -123,7 +123,7 @@ async fn a_later_start_is_let_in_only_once_the_earlier_process_is_silent() {
 #[test]
 fn the_hello_has_these_bytes() {
     let mut bytes = Vec::new();
-    append_frame(&mut bytes, &hello(Purpose::Calls)).unwrap();
+    append_frame(&mut bytes, &Hello { version: "1.2.3".to_owned(), ..hello(Purpose::Calls) }).unwrap();
     assert_eq!(bytes[..5], [/* length */ 0, 0, 0, 20, /* version */ 1]);
     let from = [2, 2, 1, 2, /* opened */ 0, 0];
     let to = [1, 1, 1];
@@ -151,13 +151,16 @@ async fn an_empty_node_hears_that_its_id_was_a_member_with_another_directory() {
 }
 
 #[tokio::test]
-async fn a_marked_node_lets_an_older_one_only_probe_or_learn_of_its_removal() {
-    let host = host().with_retired(5);
-    host.mark(Level::TWO).await.unwrap();
-    for purpose in [Purpose::Raft, Purpose::Calls, Purpose::Join] {
-        check(&host, &hello(purpose), Some(RefusedWhy::Protocol)).await;
-        check(&host, &Hello { version: VERSION.to_owned(), ..hello(purpose) }, None).await;
-        check(&host, &Hello { from: card(5), ..hello(purpose) }, Some(RefusedWhy::Removed)).await;
+async fn a_node_below_the_floor_or_the_mark_may_only_probe_or_learn_of_its_removal() {
+    for (marked, old, new) in [(1, "0.4.0+level.4", "0.5.0+level.5"), (6, "0.7.0+level.5", "9.0.0+level.6")] {
+        let host = host().with_retired(5);
+        host.mark(Level(marked)).await.unwrap();
+        let of = |version: &str, purpose| Hello { version: version.to_owned(), ..hello(purpose) };
+        for purpose in [Purpose::Raft, Purpose::Calls, Purpose::Join] {
+            check(&host, &of(old, purpose), Some(RefusedWhy::Protocol)).await;
+            check(&host, &of(new, purpose), None).await;
+            check(&host, &Hello { from: card(5), ..of(old, purpose) }, Some(RefusedWhy::Removed)).await;
+        }
+        check(&host, &of(old, Purpose::Probe), None).await;
     }
-    check(&host, &hello(Purpose::Probe), None).await;
 }

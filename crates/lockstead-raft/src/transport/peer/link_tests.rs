@@ -357,12 +357,12 @@ async fn a_member_that_moved_is_dialed_at_its_new_address() {
 }
 
 #[tokio::test]
-async fn an_older_node_gets_no_new_call_and_none_at_all_from_a_marked_node() {
-    for (marked, call) in [(Level::ONE, PeerCall::Mark(Level::TWO)), (Level::TWO, PeerCall::Eligibility)] {
+async fn a_node_below_the_floor_or_the_mark_gets_no_call() {
+    for (marked, version) in [(Level::ONE, "0.4.0+level.4"), (Level(6), "0.7.0+level.5")] {
         let (script, links) = (Script::new().await, links(LinkTiming::default()));
         links.context.dialer.require(marked);
-        let asking = links.ask(1, &script.member, call, PATIENCE, pending());
-        let (answer, _connection) = tokio::join!(asking, script.accept_as("0.1.0"));
+        let asking = links.ask(1, &script.member, PeerCall::Eligibility, PATIENCE, pending());
+        let (answer, _connection) = tokio::join!(asking, script.accept_as(version));
         assert_eq!(answer, Err(LinkError::NotSent));
     }
 }

@@ -43,8 +43,7 @@ use super::starts::{Position, lock};
 use super::wire::{AppendAnswer, PROGRESS, RaftAnswer, RaftCall, SnapshotCall};
 use crate::types::{LogId, Member, Snapshot, SnapshotData, TypeConfig, Vote};
 
-/// The least time that a snapshot may go without progress. A target below level 3 reports none, so this has to cover its
-/// write and its sync.
+/// The least time that a snapshot may go without progress. A target reports progress while it writes and syncs.
 const SNAPSHOT_TIME_MIN: Duration = Duration::from_secs(5);
 /// The least time that an append may go without progress. Heartbeats, which tell whether the follower lives, go over
 /// another connection.

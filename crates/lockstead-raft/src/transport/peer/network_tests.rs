@@ -42,7 +42,7 @@ pub(super) fn log_id(index: u64) -> LogId {
 
 /// A batch of at least so many bytes.
 fn batch_of(bytes: usize) -> BatchBytes {
-    let mut encoder = BatchEncoder::new(3, LeaseTime(0));
+    let mut encoder = BatchEncoder::at_level(lockstead_core::Level::FLOOR, 3, LeaseTime(0));
     let release = Record::Drop { lock: lock_named(&"x".repeat(1_000)), fence: Fence(1), reason: DropReason::Released };
     while encoder.len_bytes() < bytes {
         encoder.push(&release);

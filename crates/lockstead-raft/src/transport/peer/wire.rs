@@ -51,8 +51,7 @@ pub(super) enum RaftAnswer {
     PreVote(#[serde(with = "VoteAnswer")] VoteResponse<TypeConfig>),
     Snapshot(#[serde(with = "SnapshotAnswer")] SnapshotResponse<TypeConfig>),
     Transfer(TransferLeaderResponse<TypeConfig>),
-    /// No answer yet: the call's bytes are still arriving, or the disk is still at work. Only a dialer of level 3 gets
-    /// this.
+    /// No answer yet: the call's bytes are still arriving, or the disk is still at work.
     Progress,
 }
 

@@ -408,14 +408,6 @@ pub fn certificates_in(file: &Path) -> Result<Vec<CertificateInfo>, TlsError> {
     pem.and_then(|pem| certificates(&pem)?.iter().map(CertificateInfo::parse).collect()).map_err(wrong(file))
 }
 
-/// When the first certificate in a file expires, in seconds since 1970. No CA is needed for that.
-///
-/// # Errors
-/// The file can't be read or parsed.
-pub fn expiry_of(file: &Path, _ca: &Path) -> Result<u64, TlsError> {
-    Ok(certificates_in(file)?[0].not_after_unix_s)
-}
-
 impl Certificates {
     /// Returns the flaws of the node's certificate, the CA and `public.pem`. A flaw makes some connections fail.
     ///

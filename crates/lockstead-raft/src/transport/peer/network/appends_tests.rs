@@ -101,22 +101,6 @@ async fn a_heartbeat_without_an_answer_ends_at_its_timeout() {
 }
 
 #[tokio::test]
-async fn a_follower_below_level_3_gets_one_append_at_a_time() {
-    let mut stream = Stream::start().await;
-    stream.offer(0, 1);
-    stream.offer(1, 2);
-    let mut follower = Connection::new(within(stream.listener.accept()).await.unwrap().0);
-    follower.receive::<Hello>().await.unwrap();
-    let old = Welcome { version: "0.1.0".to_owned(), ..welcome(Some(HOME), card(1)) };
-    follower.send(&HelloAnswer::Welcome(old)).await.unwrap();
-    assert_eq!(receive(&mut follower).await, (1, 1));
-    assert!(follower.receive::<(u64, RaftCall)>().now_or_never().is_none(), "both were written together");
-    succeed(&mut follower, 1).await;
-    assert_eq!(stream.success().await, Some(1));
-    assert_eq!(receive(&mut follower).await, (2, 1));
-}
-
-#[tokio::test]
 async fn a_follower_merges_the_appends_that_have_arrived_and_continue_each_other() {
     let raft = FakeRaft::default();
     let node = serve_raft(FakeNode::new(1, Some(HOME)), raft.clone()).await;
