@@ -5,8 +5,6 @@ use std::path::{Path, PathBuf};
 use lockstead_core::NodeId;
 use tokio::sync::watch;
 
-const LOG: &str = "lockstead_raft::error";
-
 /// Why a data directory cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
@@ -197,7 +195,7 @@ pub(crate) fn stop(stop_reason: &watch::Sender<Option<StopReason>>, reason: Stop
     stop_reason.send_if_modified(|known| {
         let first = known.is_none();
         if first {
-            tracing::error!(target: LOG, %reason, "this node stops");
+            tracing::error!(%reason, "this node stops");
             *known = Some(reason);
         }
         first

@@ -1,7 +1,6 @@
 //! Consensus under the lock table: the only crate that names openraft or sled.
 //!
 //! This crate is internal to the `lockstead` program.
-//! Its log targets stay too, so each file that logs names its target in a constant.
 
 mod admin;
 mod cluster;

@@ -107,7 +107,7 @@ fn install() {
     }));
     let targets = Targets::new()
         .with_target("lockstead_raft", Level::INFO)
-        .with_target("lockstead_raft::leader::task", Level::DEBUG)
+        .with_target("lockstead_raft::locks::leader::task", Level::DEBUG)
         .with_target("lockstead_client", Level::DEBUG)
         .with_targets(further_targets().unwrap_or_default());
     let subscriber = tracing_subscriber::registry().with(targets).with(NodeLog);

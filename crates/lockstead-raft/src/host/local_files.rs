@@ -16,8 +16,6 @@ use super::clock::millis;
 use super::files::{DirLock, Files};
 use crate::error::OpenError;
 
-const LOG: &str = "lockstead_raft::host::local_files";
-
 /// The bits of a file mode that give access to the group and to other users.
 const GROUP_AND_OTHER_BITS: u32 = 0o077;
 const LOCK_FILE: &str = "lock";
@@ -49,10 +47,7 @@ impl Files for LocalFiles {
                 other => OpenError::Io { path, source: io::Error::other(other) },
             })?;
         if let Some(warning) = lock.warning() {
-            tracing::warn!(
-                target: LOG,
-                "the data directory may be opened by another machine at the same time: {warning}"
-            );
+            tracing::warn!("the data directory may be opened by another machine at the same time: {warning}");
         }
         self.0.pin(data_dir).map_err(OpenError::at(data_dir))?;
         Ok(Box::new(lock))
@@ -136,10 +131,7 @@ pub(crate) fn check_private(dir: &Path) -> Result<(), OpenError> {
         )
     } else if found.mode() & GROUP_AND_OTHER_BITS != 0 {
         // This is repaired and not refused, because Kubernetes opens a volume to its fsGroup at every mount.
-        tracing::warn!(
-            target: LOG,
-            "other users could read {shown}, which holds the tokens of locks: its mode is 0700 again"
-        );
+        tracing::warn!("other users could read {shown}, which holds the tokens of locks: its mode is 0700 again");
         return std::fs::set_permissions(dir, Permissions::from_mode(0o700)).map_err(OpenError::at(dir));
     } else {
         return Ok(());

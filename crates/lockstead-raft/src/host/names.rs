@@ -19,8 +19,6 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-const LOG: &str = "lockstead_raft::host::names";
-
 /// A dial begins a look-up if the last one ended this long ago.
 const FRESH_FOR: Duration = Duration::from_secs(5);
 /// The same if the addresses are in doubt: the last look-up has failed, or the dial fails, is slow or is a retry.
@@ -159,10 +157,7 @@ impl Known {
             && self.warned_at.is_none_or(|at| at.elapsed() >= WARN_AGAIN)
         {
             self.warned_at = Some(Instant::now());
-            tracing::warn!(
-                target: LOG,
-                "using the last addresses of {name}, because its DNS look-up failed or was slow: {why}"
-            );
+            tracing::warn!("using the last addresses of {name}, because its DNS look-up failed or was slow: {why}");
         }
     }
 

@@ -9,8 +9,6 @@ use tokio::net::{TcpListener, TcpStream, lookup_host};
 
 use super::names::Names;
 
-const LOG: &str = "lockstead_raft::host::network";
-
 /// A stream of bytes in both directions, such as TCP, or TLS over it.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 
@@ -64,7 +62,7 @@ impl Listener for TcpListener {
                 // A connection that is broken already says nothing about the port.
                 match without_delay(self.accept().await?.0) {
                     Ok(socket) => return Ok(socket),
-                    Err(error) => tracing::debug!(target: LOG, %error, "a peer connection ended"),
+                    Err(error) => tracing::debug!(%error, "a peer connection ended"),
                 }
             }
         })

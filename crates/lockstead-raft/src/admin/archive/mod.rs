@@ -28,8 +28,6 @@ use crate::storage::identity::Identity;
 use crate::transport::peer::{PeerAnswer, PeerCall};
 use crate::types::Member;
 
-const LOG: &str = "lockstead_raft::archive";
-
 /// The shortest time between two saves.
 const SAVE_PAUSE_MIN: Duration = Duration::from_secs(10);
 /// A larger file is saved less often, so that the saves take no more of the disk than this.
@@ -88,7 +86,7 @@ pub(crate) async fn load(host: &Host, identity: &Identity, bytes_max: u64) -> Re
     };
     let loaded = host.unblock(read).await.map_err(|error| error.to_string()).flatten().unwrap_or_else(|why| {
         let path = identity.history_file();
-        tracing::warn!(target: LOG, "the saved history is dropped, because {} can't be read: {why}", path.display());
+        tracing::warn!("the saved history is dropped, because {} can't be read: {why}", path.display());
         None
     });
     loaded.unwrap_or_else(|| Recorded { history: empty(), upto: None, has_gap: true })
@@ -124,8 +122,8 @@ impl Archive {
         if let Err(error) = saved {
             let path = self.node.identity.history_file();
             tracing::warn!(
-                target: LOG,
-                "the history can't be saved to {}, so a restart may lose some of it: {error}", path.display()
+                "the history can't be saved to {}, so a restart may lose some of it: {error}",
+                path.display()
             );
         }
     }
@@ -189,7 +187,7 @@ impl Archive {
                 match self.take_history_of((*id, member), cluster, gap, is_last).await {
                     Ok(()) => drop(answered.insert(*id)),
                     Err(why) => {
-                        tracing::debug!(target: LOG, node_id = id, why, "no history from a member");
+                        tracing::debug!(node_id = id, why, "no history from a member");
                         pause = GAP_PAUSE_MAX.min(pause * 2);
                     }
                 }

@@ -25,8 +25,6 @@ use crate::storage::identity::{Identity, SetClusterError};
 use crate::storage::store::{StateMachine, first_snapshot, write_first_snapshot};
 use crate::types::Member;
 
-const LOG: &str = "lockstead_raft::lifecycle::recover";
-
 /// Why a node was not recovered. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
@@ -131,7 +129,7 @@ fn written_at(identity: &Identity) -> Result<WallTime, OpenError> {
 
 /// Returns the state machine after it has applied every entry of the log, committed or not.
 async fn replay_whole_log(host: &Host, identity: &Identity) -> Result<StateMachine, RecoverError> {
-    let on_fault = |why: String| tracing::error!(target: LOG, why, "the old log cannot be written");
+    let on_fault = |why: String| tracing::error!(why, "the old log cannot be written");
     let log = open_log(host, identity, StoreMetrics::new(), Box::new(on_fault))?;
     let machine = StateMachine::open(host.clone(), &identity.snapshot_dir(), log, identity.cluster_cell())?;
     machine.apply_whole_log().await.map_err(RecoverError::Log)?;

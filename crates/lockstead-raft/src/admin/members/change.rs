@@ -17,8 +17,6 @@ use crate::cluster::quorum::warning_about;
 use crate::transport::peer::PeerAnswer;
 use crate::types::{Member, TypeConfig};
 
-const LOG: &str = "lockstead_raft::members::change";
-
 /// The longest wait for a change that no operator asked for. The change itself goes on after that time.
 pub(super) const CHANGE_TIME_MAX: Duration = Duration::from_secs(4);
 /// The longest wait for another change to finish.
@@ -259,7 +257,7 @@ impl Members {
         let turn = match self.unfinished_change() {
             Some(rest) => {
                 let turn = self.make(rest, turn, ends).await?;
-                tracing::info!(target: LOG, "finished a change of the members that the last leader had begun");
+                tracing::info!("finished a change of the members that the last leader had begun");
                 turn
             }
             None => turn,
@@ -285,7 +283,7 @@ impl Members {
         if Instant::now() >= ends {
             return Err(PeerAnswer::NoQuorum);
         }
-        tracing::info!(target: LOG, "updating the list of members: {}", plan.description(&self.node));
+        tracing::info!("updating the list of members: {}", plan.description(&self.node));
         let before = self.membership_id();
         // A change may take two steps. It runs in a task of its own, so that it finishes even if the caller stops
         // waiting.

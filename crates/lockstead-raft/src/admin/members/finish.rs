@@ -11,8 +11,6 @@ use super::change::CHANGE_TIME_MAX;
 use super::plan::Plan;
 use crate::cluster::consensus::voters_in_force;
 
-const LOG: &str = "lockstead_raft::members::finish";
-
 /// The pause before the next attempt to finish a joint membership.
 const FINISH_AGAIN: Duration = Duration::from_millis(500);
 
@@ -52,10 +50,7 @@ impl Members {
         if self.check_leadership(ends).await.is_ok()
             && let Err(answer) = self.in_turn_with(ends, || Ok(None)).await
         {
-            tracing::info!(
-                target: LOG,
-                ?answer, "a change of the members that the last leader had begun is left for later"
-            );
+            tracing::info!(?answer, "a change of the members that the last leader had begun is left for later");
         }
     }
 }

@@ -15,8 +15,6 @@ use crate::cluster::quorum::Voters;
 use crate::transport::peer::{EligibilityReport, PeerAnswer, PeerCall};
 use crate::types::LogId;
 
-const LOG: &str = "lockstead_raft::members::handover";
-
 /// The longest wait for a successor to lead. It covers the transfer message and an election.
 const SUCCESSION_TIME_MAX: Duration = Duration::from_secs(3);
 
@@ -32,7 +30,7 @@ impl Members {
             Ok(PeerAnswer::Refused(MemberRefusal::WouldLoseQuorum(why))) => why,
             _ => "it took too long".to_owned(),
         };
-        tracing::info!(target: LOG, "stopping without handing over leadership: {why}");
+        tracing::info!("stopping without handing over leadership: {why}");
     }
 
     /// Hands leadership to `to`, or else to the best successor. Returns [`PeerAnswer::HandedOver`] once another node
@@ -105,7 +103,7 @@ impl Members {
         match self.node.links.ask(node_id, &member, PeerCall::Eligibility, self.answer_time_max(), pending()).await {
             Ok(PeerAnswer::Eligibility(eligibility)) => Some(eligibility),
             other => {
-                tracing::debug!(target: LOG, node_id, ?other, "no answer about its fitness");
+                tracing::debug!(node_id, ?other, "no answer about its fitness");
                 None
             }
         }
@@ -139,7 +137,7 @@ impl Members {
         if Instant::now() >= ends {
             return Err(PeerAnswer::NoQuorum);
         }
-        tracing::info!(target: LOG, "handing leadership to {}", self.node.named(successor));
+        tracing::info!("handing leadership to {}", self.node.named(successor));
         raft.trigger().transfer_leader(successor).await.map_err(|_| PeerAnswer::NoQuorum)
     }
 

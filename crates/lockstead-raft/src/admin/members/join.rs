@@ -23,8 +23,6 @@ use crate::storage::store::Machine;
 use crate::transport::peer::{DialError, PeerAnswer, PeerCall, RefusedWhy};
 use crate::types::Member;
 
-const LOG: &str = "lockstead_raft::members::join";
-
 /// The timeout of one call to a member.
 pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(7);
 /// The timeout of each wait during an attempt to join, such as the wait to catch up.
@@ -52,7 +50,7 @@ impl Members {
             self.node.write_identity(|identity| identity.set_joining(false)).await.map_err(refused)?;
         }
         if let Some(cluster_id) = self.node.cluster_id() {
-            tracing::info!(target: LOG, "joined cluster {cluster_id}");
+            tracing::info!("joined cluster {cluster_id}");
         }
         Ok(())
     }
@@ -156,7 +154,7 @@ impl Members {
                         let (call, ends) =
                             (PeerCall::Record { node_id, member: own.clone() }, Instant::now() + CALL_TIME_MAX);
                         let told = self.node.ask(&leader, call, ends, |_| self.record(node_id, &own)).await;
-                        tracing::debug!(target: LOG, ?told, "told the leader of this start");
+                        tracing::debug!(?told, "told the leader of this start");
                     }
                 }
                 _ => {}

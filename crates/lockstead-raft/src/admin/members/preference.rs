@@ -12,8 +12,6 @@ use crate::cluster::driver::can_take_over;
 use crate::cluster::elector::Candidate;
 use crate::host::millis;
 
-const LOG: &str = "lockstead_raft::members::preference";
-
 const LOOK_EVERY: Duration = Duration::from_millis(600);
 
 impl Members {
@@ -30,10 +28,7 @@ impl Members {
             for id in review.begun {
                 let name = self.node.named(id);
                 let length = in_words(millis(review.probation));
-                tracing::info!(
-                    target: LOG,
-                    "{name} has a higher --leader-priority, and will lead if it is healthy for {length}"
-                );
+                tracing::info!("{name} has a higher --leader-priority, and will lead if it is healthy for {length}");
             }
             if let Some(successor) = review.successor
                 && can_take_over(&self.node, successor.id, &verdict).await
@@ -47,7 +42,7 @@ impl Members {
         let verdict = self.node.verdict();
         if self.node.decide(|elector, input| elector.preference.confirm(input, &verdict, successor)) {
             let answer = self.hand_over_to(Some(successor.id), Instant::now() + CHANGE_TIME_MAX).await;
-            tracing::debug!(target: LOG, ?answer, "the handover to a preferred voter has ended");
+            tracing::debug!(?answer, "the handover to a preferred voter has ended");
         }
     }
 }

@@ -23,8 +23,6 @@ use crate::host::Beat;
 use crate::storage::store::Machine;
 use crate::types::{LogId, RaftMetrics, TypeConfig};
 
-const LOG: &str = "lockstead_raft::snapshots::compaction";
-
 /// The interval at which a node checks whether a snapshot is due, while its log grows.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// The shorter interval while a snapshot is being built, so that the log is purged soon after it.
@@ -38,7 +36,7 @@ impl Snapshots {
     /// Runs until the future is dropped or openraft has stopped.
     pub(crate) async fn keep_compacting(self: Arc<Self>) {
         tokio::select! {
-            ended = self.compact_when_due() => tracing::debug!(target: LOG, ?ended, "compaction ended with openraft"),
+            ended = self.compact_when_due() => tracing::debug!(?ended, "compaction ended with openraft"),
             () = self.watch_disk() => {}
         }
     }
@@ -128,8 +126,8 @@ impl Snapshots {
                 Ok(Ok(bytes)) => {
                     self.node.metrics.compaction.disk_bytes.set(gauge(bytes));
                 }
-                Ok(Err(error)) => tracing::warn!(target: LOG, %error, "the data directory cannot be measured"),
-                Err(error) => tracing::warn!(target: LOG, %error, "the data directory was not measured"),
+                Ok(Err(error)) => tracing::warn!(%error, "the data directory cannot be measured"),
+                Err(error) => tracing::warn!(%error, "the data directory was not measured"),
             }
             sleep(DISK_EVERY).await;
         }

@@ -27,8 +27,6 @@ use crate::host::Files;
 use crate::storage::store::LogStore;
 use crate::types::{CommittedLeaderId, LogId, LogIds, SnapshotMeta, TypeConfig, Vote};
 
-const LOG: &str = "lockstead_raft::consensus::divergence";
-
 /// Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Divergence {
@@ -77,10 +75,7 @@ impl Finding {
         }
         self.files.clone().run_blocking(Box::new(move || {
             if let Err(error) = self.files.write_whole(&self.path, "tmp", why.as_bytes()) {
-                tracing::error!(
-                    target: LOG,
-                    "{} can't be written, so don't start this node again: {error}", self.path.display()
-                );
+                tracing::error!("{} can't be written, so don't start this node again: {error}", self.path.display());
             }
             stop(&self.stop_reason, StopReason::Diverged(why));
         }));

@@ -16,8 +16,6 @@ use crate::cluster::timing::Timing;
 use crate::transport::peer::{Pause, lock};
 use crate::types::TypeConfig;
 
-const LOG: &str = "lockstead_raft::consensus::election";
-
 /// The interval at which a node without a leader checks whether it is its turn to campaign.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
@@ -63,7 +61,7 @@ async fn take_turn(node: &Node) -> Result<(), Fatal<TypeConfig>> {
         Turn::Wait => {}
     }
     if let Some(reason) = node.decide(Elector::explain) {
-        tracing::warn!(target: LOG, "no leader is elected (term {}): {reason}", vote.leader_id.term);
+        tracing::warn!("no leader is elected (term {}): {reason}", vote.leader_id.term);
     }
     Ok(())
 }

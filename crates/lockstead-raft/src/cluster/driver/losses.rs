@@ -12,8 +12,6 @@ use crate::cluster::view::Contact;
 use crate::host::millis;
 use crate::types::Member;
 
-const LOG: &str = "lockstead_raft::consensus::contact";
-
 /// The losses that are logged already, so that each loss and each return gets only one line.
 #[derive(Debug, Default)]
 pub(super) struct LoggedLosses {
@@ -33,7 +31,7 @@ impl LoggedLosses {
             node.view().why_lost(id).map_or_else(|| format!("({address})"), |error| format!("({address}): {error}"))
         };
         for line in self.new_lines(node.id(), voters, &contacts, details) {
-            tracing::warn!(target: LOG, "{line}");
+            tracing::warn!("{line}");
         }
     }
 

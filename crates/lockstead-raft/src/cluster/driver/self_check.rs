@@ -15,8 +15,6 @@ use crate::cluster::view::{Trouble, Verdict};
 use crate::host::Beat;
 use crate::storage::store::Machine;
 
-const LOG: &str = "lockstead_raft::health::self_check";
-
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Runs until the future is dropped.
@@ -36,7 +34,7 @@ pub(super) async fn keep_checking(node: Arc<Node>) {
             if can_be_replaced(&node, &verdict, unanswered).await {
                 resign_if_still_due(&node).await;
             } else if node.elector().stay(Instant::now()) {
-                tracing::warn!(target: LOG, "this node stays the leader, because the others can't elect one now");
+                tracing::warn!("this node stays the leader, because the others can't elect one now");
             }
         }
         let is_calm = verdict.is_all_well() && is_log_at_rest(&node);
@@ -63,7 +61,7 @@ async fn resign_if_still_due(node: &Node) {
     let verdict = node.verdict();
     let Some(resignation) = node.decide(|elector, input| elector.resign(input, &verdict)) else { return };
     let Resignation { term, ref cause, .. } = resignation;
-    tracing::warn!(target: LOG, "this node gives up leadership, because {cause}");
+    tracing::warn!("this node gives up leadership, because {cause}");
     // If the disk hangs, openraft never answers. But it sends no more heartbeats either.
     let _resigned = timeout(node.timing.answer(), resign(&node.raft, term)).await;
     node.elector().note_resigned(&resignation, Instant::now());
@@ -74,6 +72,6 @@ fn log_change(logged: &mut Option<&'static str>, trouble: Option<&Trouble>) {
     let reason = trouble.map(Trouble::reason);
     if std::mem::replace(logged, reason) != reason {
         let health = trouble.map_or_else(|| "healthy again".to_owned(), |trouble| format!("not healthy: {trouble}"));
-        tracing::warn!(target: LOG, "this node is {health}");
+        tracing::warn!("this node is {health}");
     }
 }

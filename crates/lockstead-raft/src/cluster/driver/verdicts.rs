@@ -18,8 +18,6 @@ use crate::error::{StopReason, stop};
 use crate::transport::peer::{DialError, LinkError, PeerAnswer, PeerCall, PeerVerdict, lock};
 use crate::types::Member;
 
-const LOG: &str = "lockstead_raft::consensus::may_vote";
-
 /// The time that a removed leader has to hand over leadership before it stops.
 const LEADER_LEAVES_WITHIN: Duration = Duration::from_secs(3);
 
@@ -49,10 +47,10 @@ pub(super) fn take_verdict(
     match reaction {
         Some(Reaction::Stop(reason)) => stop(stop_reason, reason),
         Some(Reaction::LogDoubt(text)) => {
-            tracing::error!(target: LOG, by, text, "this node does not vote: a voter refuses its identity");
+            tracing::error!(by, text, "this node does not vote: a voter refuses its identity");
         }
         Some(Reaction::LogComplaint(why, text)) => {
-            tracing::warn!(target: LOG, by, ?why, text, "a peer refused this node's connection");
+            tracing::warn!(by, ?why, text, "a peer refused this node's connection");
         }
         None => {}
     }
@@ -67,7 +65,7 @@ async fn review_right_to_vote(node: &Node) -> Option<Duration> {
         let answers = join_all(others.iter().map(|(id, member)| ask(node, *id, member))).await;
         for (id, answer) in others.keys().zip(&answers) {
             if let Err(why) = answer {
-                tracing::debug!(target: LOG, node = id, %why, "a voter could not be asked about this node's identity");
+                tracing::debug!(node = id, %why, "a voter could not be asked about this node's identity");
             }
         }
         let welcomes = answers.iter().filter(|answer| answer.is_ok()).count();
@@ -79,7 +77,7 @@ async fn review_right_to_vote(node: &Node) -> Option<Duration> {
     }
     let votes = conclusion.right == VoteRight::Accepted;
     if conclusion.is_change {
-        tracing::debug!(target: LOG, votes, judged = ?conclusion.right, "whether this node may vote");
+        tracing::debug!(votes, judged = ?conclusion.right, "whether this node may vote");
     }
     // Only a sole voter uses openraft's random timer. Among several voters, it would disturb their turns, and split votes.
     node.raft.runtime_config().elect(votes && others.is_empty());

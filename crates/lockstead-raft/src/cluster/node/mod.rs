@@ -31,8 +31,6 @@ use crate::storage::store::{LogStore, StateMachine};
 use crate::transport::peer::{Advertised, CallLinks, Dialer, NodeCard};
 use crate::types::{Member, Membership};
 
-const LOG: &str = "lockstead_raft::node";
-
 pub(crate) struct Node {
     pub(crate) host: Host,
     pub(crate) config: ReplicaConfig,
@@ -187,7 +185,7 @@ impl Node {
         self.draining.cancel();
         self.stopping.cancel();
         if let Err(why) = self.raft.try_shutdown().await {
-            tracing::warn!(target: LOG, %why, "openraft did not stop cleanly");
+            tracing::warn!(%why, "openraft did not stop cleanly");
         }
         self.machine.lock().feed.end_lock_log();
         self.tasks.close();

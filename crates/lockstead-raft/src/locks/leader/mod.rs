@@ -29,8 +29,6 @@ use crate::cluster::node::Node;
 use crate::error::StopReason;
 use crate::storage::identity::Identity;
 
-const LOG: &str = "lockstead_raft::leader";
-
 /// Runs a [`LeaderTask`] in each term in which this node leads.
 pub(crate) struct Leading {
     pub(crate) node: Arc<Node>,
@@ -63,7 +61,7 @@ impl Leading {
         let Some(mut term) = Term::current(&self.node.raft).filter(|term| term.number() == number) else { return };
         // Usually the task has only learnt of the end before openraft's metrics did.
         if timeout(self.node.timing.answer(), term.lost()).await.is_err() {
-            tracing::warn!(target: LOG, "this node gives up leadership, because an entry in its log was not applied");
+            tracing::warn!("this node gives up leadership, because an entry in its log was not applied");
             let _stopped = resign(&self.node.raft, number).await;
         }
     }
@@ -73,16 +71,16 @@ impl Leading {
     fn announce_hold_off(&self) {
         let hold_off_ms = self.node.machine.with(|state| state.table.no_grant_before().ms_since(state.table.time()));
         if hold_off_ms > 0 {
-            tracing::warn!(target: LOG, hold_off_ms, "{}", HoldOff::notice(hold_off_ms));
+            tracing::warn!(hold_off_ms, "{}", HoldOff::notice(hold_off_ms));
         }
     }
 
     async fn serve(&self, term: Term, queue: &watch::Sender<Option<LeaderQueue>>) -> TermEnd {
         let number = term.number();
-        tracing::info!(target: LOG, "this node is the leader now (term {number})");
+        tracing::info!("this node is the leader now (term {number})");
         let end = self.decide(term, queue).await;
-        tracing::info!(target: LOG, "this node is no longer the leader (term {number} ended)");
-        tracing::debug!(target: LOG, ?end, "how the term ended");
+        tracing::info!("this node is no longer the leader (term {number} ended)");
+        tracing::debug!(?end, "how the term ended");
         end
     }
 

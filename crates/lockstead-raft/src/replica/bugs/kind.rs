@@ -2,8 +2,6 @@
 
 use crate::error::OpenError;
 
-const LOG: &str = "lockstead_raft::bugs::kind";
-
 const VARIABLE: &str = "LOCKSTEAD_BUG";
 
 /// A bug that can be switched on.
@@ -97,10 +95,7 @@ impl Bug {
         }
         let bug = parse(&std::env::var_os(VARIABLE).unwrap_or_default().to_string_lossy())?;
         if let Some(bug) = bug {
-            tracing::warn!(
-                target: LOG,
-                ?bug, "A BUG IS SWITCHED ON ({VARIABLE}): this node breaks its promises on purpose"
-            );
+            tracing::warn!(?bug, "A BUG IS SWITCHED ON ({VARIABLE}): this node breaks its promises on purpose");
         }
         Ok(bug)
     }

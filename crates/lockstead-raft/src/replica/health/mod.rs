@@ -22,8 +22,6 @@ use crate::error::StopReason;
 use crate::locks::leader::LocalLeader;
 use crate::locks::requests::Requests;
 
-const LOG: &str = "lockstead_raft::health";
-
 const LOOK_AT_DATA_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct Health {
@@ -79,7 +77,7 @@ impl Health {
             // Node 0 is no real leader: a cluster's first snapshot is installed in its name.
             if let Some((id, term)) = now_leading.filter(|(id, _)| *id != 0 && now_leading != leader) {
                 if id != self.node.id() {
-                    tracing::info!(target: LOG, "{} is the leader now (term {term})", self.node.named(id));
+                    tracing::info!("{} is the leader now (term {term})", self.node.named(id));
                 }
                 leader = now_leading;
                 self.node.metrics.leader_changes.inc();

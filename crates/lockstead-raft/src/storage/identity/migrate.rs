@@ -19,8 +19,6 @@ use crate::error::OpenError;
 use crate::host::local_files::{LocalFiles, sync_dir};
 use crate::host::{Files as _, Host};
 
-const LOG: &str = "lockstead_raft::identity::migrate";
-
 /// The outer `identity.json` after the migration. Without it, the first release would see an empty directory.
 const TOMBSTONE: &[u8] = b"{\"version\": 2, \"moved_to\": \"node\"}\n";
 
@@ -59,11 +57,7 @@ pub(crate) fn run(data_dir: &Path, asked: Option<NodeId>) -> Result<(), OpenErro
     for step in steps(data_dir)? {
         step.perform(data_dir, &marked).map_err(OpenError::at(data_dir))?;
     }
-    tracing::info!(
-        target: LOG,
-        "moved the data of an older version into {}",
-        own_dir.display()
-    );
+    tracing::info!("moved the data of an older version into {}", own_dir.display());
     Ok(())
 }
 
@@ -92,7 +86,6 @@ pub(super) fn pending(data_dir: &Path) -> Result<Option<Stored>, OpenError> {
         }),
         (_, Some(_)) => {
             tracing::warn!(
-                target: LOG,
                 "{} holds two nodes. This one runs from {OWN_DIR}/ and ignores the files of an older version beside it. \
                  Only if this cluster has never granted a lock, you may go back to the older one: stop all nodes and \
                  move {OWN_DIR}/ away on each",

@@ -30,8 +30,6 @@ use crate::types::{
     TypeConfig,
 };
 
-const LOG: &str = "lockstead_raft::store::machine";
-
 /// About the bytes of the log that make one event, if it is a grant or an end.
 const LOG_BYTES_PER_EVENT: u64 = 128;
 
@@ -114,10 +112,7 @@ impl StateMachine {
         let known = known.into_iter().flatten().find(|log_id| log_id.index() == index);
         known.or_else(|| {
             let found = self.log.log_id_at(index);
-            found
-                .inspect_err(|error| tracing::error!(target: LOG, %error, index, "the log cannot be read"))
-                .ok()
-                .flatten()
+            found.inspect_err(|error| tracing::error!(%error, index, "the log cannot be read")).ok().flatten()
         })
     }
 
@@ -134,16 +129,12 @@ impl StateMachine {
         let Some(snapshot) = self.lock().snapshot.clone() else { return Ok(()) };
         match self.files.write_again(&snapshot) {
             Ok(()) => tracing::warn!(
-                target: LOG,
                 "the snapshot {} was deleted, and this node has written it again. It can't start without that file, so \
                  keep clean-up jobs away from the data directory",
                 path.display()
             ),
             Err(error) => {
-                tracing::error!(
-                    target: LOG,
-                    "the snapshot {} is gone, and can't be written again: {error}", path.display()
-                );
+                tracing::error!("the snapshot {} is gone, and can't be written again: {error}", path.display());
                 anchor.miss(&path);
             }
         }

@@ -21,8 +21,6 @@ use super::hello::Purpose;
 use super::{PeerAnswer, PeerCall, lock};
 use crate::types::Member;
 
-const LOG: &str = "lockstead_raft::peer::link";
-
 /// The links of this node to all others. All clones are one set.
 #[derive(Clone)]
 pub(crate) struct CallLinks {
@@ -172,8 +170,7 @@ impl CallLink {
             let time_max = context.dialer.dial_time_max();
             let dialing = context.dialer.dial(node_id, &member, Purpose::Calls, time_max);
             let dialed = context.stop.run_until_cancelled(dialing).await?;
-            let connection =
-                dialed.inspect_err(|error| tracing::debug!(target: LOG, node_id, %error, "no link for calls")).ok()?;
+            let connection = dialed.inspect_err(|error| tracing::debug!(node_id, %error, "no link for calls")).ok()?;
             Some(context.start_client(connection))
         };
         let task = self.context.tracker.spawn_on(dial, &self.context.runtime);

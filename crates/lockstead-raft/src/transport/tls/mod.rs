@@ -38,8 +38,6 @@ pub use self::x509::CertificateInfo;
 use self::x509::{certificates, private_key};
 use crate::error::NotReady;
 
-const LOG: &str = "lockstead_raft::tls";
-
 /// The name in the certificate of an operator who may do everything.
 pub const ADMIN_NAME: &str = "admin.lockstead";
 
@@ -211,7 +209,7 @@ impl Tls {
         if why != *refused
             && let Some(why) = &why
         {
-            tracing::error!(target: LOG, "can't use the new certificates, so the old ones stay in use: {why}");
+            tracing::error!("can't use the new certificates, so the old ones stay in use: {why}");
         }
         *refused = why;
     }
@@ -233,7 +231,7 @@ impl Tls {
                 });
             }
             *self.0.in_force.lock().unwrap_or_else(PoisonError::into_inner) = certificates;
-            tracing::info!(target: LOG, "now using the new certificates in {}", self.0.dir.display());
+            tracing::info!("now using the new certificates in {}", self.0.dir.display());
             self.in_force().warn();
         }
         Ok(())
@@ -268,7 +266,7 @@ impl Tls {
             self.reload();
             let readiness = self.readiness(SystemTime::now());
             if was_ready && let Err(why) = &readiness {
-                tracing::error!(target: LOG, "this node is not ready: {why}");
+                tracing::error!("this node is not ready: {why}");
             }
             was_ready = readiness.is_ok();
             if logged_at.elapsed().is_ok_and(|since| since >= DAY) {
@@ -316,7 +314,6 @@ impl Tls {
             if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_REFUSED_PEER_EVERY) {
                 *logged_at = Some(Instant::now());
                 tracing::error!(
-                    target: LOG,
                     "the certificate of the node at {at} was refused: {wrong}. Do both nodes belong to one cluster?"
                 );
             }
@@ -426,23 +423,22 @@ impl Certificates {
     /// Logs the flaws, any key that all users can read, and any certificate that expires soon.
     fn warn(&self) {
         for flaw in self.flaws().into_iter().flatten() {
-            tracing::error!(target: LOG, "other nodes or clients will refuse this node: {flaw}");
+            tracing::error!("other nodes or clients will refuse this node: {flaw}");
         }
         for (key, _) in self.files.public.iter().chain([&self.files.key]) {
             if fs::metadata(key).is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0) {
-                tracing::warn!(target: LOG, "all users of this machine can read the key in {}", key.display());
+                tracing::warn!("all users of this machine can read the key in {}", key.display());
             }
         }
         let now = UnixTime::now().as_secs();
         if let Some(expiry) = self.expiry.public_unix_s.filter(|expiry| *expiry < now + WARN_BEFORE_EXPIRY.as_secs()) {
-            tracing::warn!(target: LOG, "clients refuse public.pem after {}: get a new one", date(expiry));
+            tracing::warn!("clients refuse public.pem after {}: get a new one", date(expiry));
         }
         for ((file, _), expiry) in
             [(&self.files.certificate, self.expiry.node_unix_s), (&self.files.ca, self.expiry.ca_unix_s)]
         {
             if expiry < now + WARN_BEFORE_EXPIRY.as_secs() {
                 tracing::warn!(
-                    target: LOG,
                     "a certificate in {} expires on {}. Without a new one the cluster stops: see `lockstead cert \
                      renew --help`",
                     file.display(),

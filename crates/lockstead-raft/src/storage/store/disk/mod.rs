@@ -28,8 +28,6 @@ use crate::host::Anchor;
 use crate::metrics::StoreMetrics;
 use crate::types::Entry;
 
-const LOG: &str = "lockstead_raft::store::disk";
-
 /// The real host's storage for logs.
 #[derive(Default)]
 pub(crate) struct DiskLog(pub(crate) Anchor);
@@ -110,7 +108,7 @@ impl Drop for OpenLog {
         self.queue = None;
         let Some(writer) = self.writer.take() else { return };
         if writer.thread().id() != thread::current().id() && writer.join().is_err() {
-            tracing::error!(target: LOG, "the log's writer panicked");
+            tracing::error!("the log's writer panicked");
         }
     }
 }

@@ -19,8 +19,6 @@ use crate::host::local_files::sync_dir;
 use crate::storage::store::change::{Change, Checkpoint, Witness, shown};
 use crate::storage::store::tail::Tail;
 
-const LOG: &str = "lockstead_raft::store::disk::recovery";
-
 const JOURNAL_DIR: &str = "journal";
 /// The number of checks whether an earlier sled of this process has released its file. `FREE_PAUSE` lies between them.
 const FREE_TRIES: u32 = 1_000;
@@ -170,10 +168,7 @@ fn durable_from_start(dir: &Path, db: &sled::Db) -> io::Result<SledDisk> {
     File::open(dir.join("conf"))?.sync_all()?;
     let blobs = dir.join("blobs");
     if std::fs::read_dir(&blobs)?.next().is_some() {
-        tracing::error!(
-            target: LOG,
-            dir = %blobs.display(), "sled wrote blob files, which it never syncs: they may be lost"
-        );
+        tracing::error!(dir = %blobs.display(), "sled wrote blob files, which it never syncs: they may be lost");
     }
     for path in [blobs.as_path(), dir].into_iter().chain(dir.parent().filter(|parent| parent.is_dir())) {
         sync_dir(path)?;

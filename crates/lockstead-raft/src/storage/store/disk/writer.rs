@@ -22,8 +22,6 @@ use crate::storage::store::codec::encode_entry;
 use crate::storage::store::tail::{AppendNumber, Tail};
 use crate::types::Entry;
 
-const LOG: &str = "lockstead_raft::store::disk::writer";
-
 /// The writer syncs the journal's mark when no change has arrived for this long.
 pub(in crate::storage::store) const QUIET: Duration = Duration::from_millis(20);
 /// A sync that takes this long is logged.
@@ -152,7 +150,7 @@ impl Writer {
     fn warn_if_slow(&mut self, start: Instant, took: Duration) {
         if took >= SLOW && self.warned.is_none_or(|warned| start - warned >= WARN_AGAIN) {
             self.warned = Some(start);
-            tracing::warn!(target: LOG, "slow disk: a sync of the log took {} ms", took.as_millis());
+            tracing::warn!("slow disk: a sync of the log took {} ms", took.as_millis());
         }
     }
 
@@ -208,7 +206,7 @@ impl Writer {
     fn finish(mut self) {
         self.shared.backlog.end();
         if self.filler.join().is_err() {
-            tracing::error!(target: LOG, "the thread that fills sled panicked");
+            tracing::error!("the thread that fills sled panicked");
         } else if self.shared.check().is_ok()
             && let Err(error) = self.journal.sync_mark()
         {
