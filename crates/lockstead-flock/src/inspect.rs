@@ -87,8 +87,8 @@ pub(crate) fn holder_of_file(lock_path: &Path) -> Result<(u64, Metadata), LockDi
 /// The latest hold of the lock on the file `path`, whether it has ended or not. For a name in a directory of locks, pass
 /// its [`lock_path`](LockDir::lock_path).
 ///
-/// `None` if the lock was never held, or if its latest holder has left no record, as release 0.3.0 doesn't. An earlier hold
-/// is never returned in its place. But a program that takes only the `flock`, such as `flock(1)`, leaves no trace at all.
+/// `None` if the lock was never held, or if its latest holder has left no record. An earlier hold is never returned in
+/// its place. But a program that takes only the `flock`, such as `flock(1)`, leaves no trace at all.
 ///
 /// ```
 /// use lockstead_flock::{AcquireOptions, Owner, acquire, last_hold, read_metadata};

@@ -56,8 +56,8 @@
 //!   lock to that child: the kernel frees it when the last copy of the descriptor is closed.
 //! - On a network file system `flock` may reach only this machine, or work differently. [`FileLock::warning`] says so.
 //! - Waiting is a poll each [`POLL_INTERVAL`]. [`Waiter`]s are served in the order of their arrival: one that dies delays
-//!   nobody, and one that is stopped is passed over after 2 s. [`acquire()`], `flock(1)` and release 0.3.0 don't queue,
-//!   and can overtake them.
+//!   nobody, and one that is stopped is passed over after 2 s. [`acquire()`] and `flock(1)` don't queue, and can overtake
+//!   them.
 
 mod acquire;
 mod attempt;

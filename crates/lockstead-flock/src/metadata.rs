@@ -48,7 +48,7 @@ pub struct Metadata {
     pub op_id: String,
 }
 
-/// The contents of a metadata file. The fence ties it to one hold. Release 0.3.0 writes none, and ignores it.
+/// The contents of a metadata file. The fence ties it to one hold. A file of 0.3.0 or earlier has no fence.
 #[derive(Serialize, Deserialize)]
 struct Record {
     #[serde(flatten)]

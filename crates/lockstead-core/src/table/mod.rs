@@ -335,12 +335,6 @@ impl Table {
         self.fences.range(..fence).rev().map(|(fence, slot)| self.hold_at(*slot, *fence))
     }
 
-    /// How many live records a namespace has. Walks the whole table.
-    #[must_use]
-    pub fn holds_in(&self, namespace: &str) -> u64 {
-        self.all_holds().filter(|hold| hold.lock.namespace() == namespace).count() as u64
-    }
-
     /// All keys.
     #[must_use]
     pub fn keys(&self) -> &Keys {

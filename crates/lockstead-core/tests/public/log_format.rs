@@ -113,7 +113,7 @@ fn the_level_is_that_of_the_highest_batch_that_was_not_void() {
         table.apply_encoded(index, term, bytes).unwrap();
         assert_eq!(table.level(), Level(level), "entry {index}");
     }
-    assert_eq!((table.holds_in("ns"), table.holds_in("n")), (1, 0));
+    assert_eq!(table.holds(&lock()).len(), 1);
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn names_go_in_and_come_out_byte_for_byte() {
         assert_eq!(parsed.as_str(), name);
         let key = LockKey::in_default(&parsed);
         assert_eq!((key.namespace(), key.name()), ("default", name));
-        assert_eq!(LockKey::new(&NamespaceName::default_namespace(), &parsed), key);
+        assert_eq!(LockKey::new(&NamespaceName::parse("default").unwrap(), &parsed), key);
         let standard = bincode::config::standard();
         let bytes = bincode::serde::encode_to_vec(&key, standard).expect("a text");
         let decoded = bincode::serde::decode_from_slice(&bytes, standard).expect("it was encoded");

@@ -218,14 +218,6 @@ impl fmt::Debug for RequestId {
     }
 }
 
-impl NamespaceName {
-    /// The namespace of a request that names none.
-    #[must_use]
-    pub fn default_namespace() -> Self {
-        Self(Arc::from("default"))
-    }
-}
-
 impl KeyName {
     /// Under this name the holder of the admin certificate holds locks. No key has it.
     #[must_use]

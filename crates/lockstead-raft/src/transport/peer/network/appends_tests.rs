@@ -1,4 +1,3 @@
-use futures::FutureExt as _;
 use futures::channel::mpsc;
 use openraft::network::{RPCOption, RaftNetworkFactory as _, RaftNetworkV2 as _};
 use tokio::net::TcpListener;
@@ -6,8 +5,8 @@ use tokio::net::TcpListener;
 use super::super::tests::{HOME, accept, append_of, log_id, network, option};
 use super::*;
 use crate::transport::peer::PeerNetworkFactory;
-use crate::transport::peer::fakes::{FakeNode, FakeRaft, card, dialer, member_at, serve_raft, welcome, within};
-use crate::transport::peer::hello::{Hello, HelloAnswer, Purpose, Welcome};
+use crate::transport::peer::fakes::{FakeNode, FakeRaft, dialer, member_at, serve_raft, within};
+use crate::transport::peer::hello::Purpose;
 use crate::transport::peer::lock;
 use crate::transport::peer::wire::AppendAnswer;
 
