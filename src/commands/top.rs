@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use lockstead_client::CallError;
 use lockstead_client::api::{TopAnswer, TopRow};
 use lockstead_core::insight::WINDOW_MS_MAX;
 use lockstead_core::units::in_words;
@@ -13,7 +12,7 @@ use crate::options::{ApiArgs, PrefixArgs, client, duration, hint_at_prefix, say_
 use crate::output::{
     Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, in_seconds, listing, logging, say, table,
 };
-use crate::runtime::{block_on, print, print_refusal, until_signal};
+use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "\
 A lock's times are the sums over all its waiters or holders. Waiters with the label standby=true don't count. The row \
@@ -75,9 +74,7 @@ fn parse_since(text: &str) -> Result<Duration, String> {
 pub(crate) fn run(args: &TopArgs) -> Result<Exit, Failure> {
     block_on(async {
         let (client, prefix) = (client(&args.api.nodes)?, args.prefix.as_str());
-        let asking =
-            async { client.top(prefix, args.since, args.limit.into()).await.map_err(|it| failure(it, &args.api)) };
-        let reply = until_signal(asking).await?;
+        let reply = ask(&args.api, client.top(prefix, args.since, args.limit.into())).await?;
         let mut top = reply.outcome;
         if top.locks.is_empty() {
             hint_at_prefix(prefix);
@@ -100,16 +97,6 @@ pub(crate) fn run(args: &TopArgs) -> Result<Exit, Failure> {
         }
         Ok(Exit::Done)
     })
-}
-
-/// An older node doesn't know the path. That gets the exit code of an older leader's refusal.
-fn failure(error: CallError, api: &ApiArgs) -> Failure {
-    match print_refusal(error, api) {
-        CallError::BadRequest(refusal) if refusal.status == 404 => {
-            Failure::new(Exit::Refused, "the node is too old for `top`: upgrade it to version 0.4.0 or later")
-        }
-        error => error.into(),
-    }
 }
 
 /// Says since when the figures were counted, and whether they are exact.

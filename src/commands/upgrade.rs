@@ -4,7 +4,7 @@ use clap::Subcommand;
 use lockstead_client::api::{ErrorCode, UpgradeAnswer};
 use lockstead_client::{CallError, Client};
 
-use crate::options::{ApiArgs, Nodes, client};
+use crate::options::{ApiArgs, client};
 use crate::output::{Exit, Failure, escaped, fitted, with_addresses};
 use crate::runtime::{block_on, print, print_refusal, until_signal};
 
@@ -33,7 +33,7 @@ pub(crate) fn run(command: UpgradeCommand) -> Result<Exit, Failure> {
 }
 
 async fn status(api: &ApiArgs) -> Result<Exit, Failure> {
-    let reply = until_signal(ask_an_upgraded_node(api, Client::upgrade_status)).await?;
+    let reply = until_signal(ask(api, Client::upgrade_status)).await?;
     let addresses = super::status::addresses_for_a_terminal(&client(&api.nodes)?).await;
     let text = fitted(&with_addresses(&description(&reply.outcome), &addresses));
     print(if api.json { &reply.body } else { text.as_bytes() }).await?;
@@ -41,10 +41,10 @@ async fn status(api: &ApiArgs) -> Result<Exit, Failure> {
 }
 
 async fn finish(api: &ApiArgs) -> Result<Exit, Failure> {
-    let reply = until_signal(ask_an_upgraded_node(api, Client::finish_upgrade)).await?;
+    let reply = until_signal(ask(api, Client::finish_upgrade)).await?;
     if !reply.outcome.changed {
-        // An older node takes its own highest level for the goal.
-        let status = until_signal(ask_an_upgraded_node(api, Client::upgrade_status)).await?.outcome;
+        // A node that is not upgraded yet takes its own highest level for the goal.
+        let status = until_signal(ask(api, Client::upgrade_status)).await?.outcome;
         let goal = goal_of(&status);
         if let Some(obstacle) =
             status.members.iter().find_map(|it| it.obstacle_to(goal)).filter(|_| goal > status.level)
@@ -58,33 +58,15 @@ async fn finish(api: &ApiArgs) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Nodes of version 0.1.0 don't know these requests, so the endpoints are tried in turn until one does.
-async fn ask_an_upgraded_node<T>(
-    api: &ApiArgs,
-    call: impl AsyncFn(&Client) -> Result<T, CallError>,
-) -> Result<T, Failure> {
-    let mut nodes: Nodes = api.nodes.clone();
-    for _ in 0..nodes.endpoints.len() {
-        let error = match call(&client(&nodes)?).await {
-            Ok(answer) => return Ok(answer),
-            Err(error) => error,
-        };
-        let code = if let CallError::BadRequest(refusal) = &error { refusal.code() } else { ErrorCode::Unknown };
-        match code {
-            ErrorCode::NotFound => nodes.endpoints.rotate_left(1),
-            ErrorCode::NodeUnreachable | ErrorCode::ChangeInProgress => {
-                return Err(Failure::new(Exit::Busy, print_refusal(error, api)));
-            }
-            _ => return Err(print_refusal(error, api).into()),
-        }
-    }
-    let view = client(&nodes)?.cluster().await?.outcome;
-    let (asked, address) = (view.node_id, escaped(&view.peer));
-    let message = format!(
-        "node {asked} runs a version without levels, so the cluster is at level 1. Upgrade that node ({address}), or name \
-         an upgraded one in --endpoints"
-    );
-    Err(Failure::new(Exit::Busy, message))
+async fn ask<T>(api: &ApiArgs, call: impl AsyncFn(&Client) -> Result<T, CallError>) -> Result<T, Failure> {
+    call(&client(&api.nodes)?).await.map_err(|error| {
+        let is_busy = matches!(
+            &error,
+            CallError::BadRequest(it) if matches!(it.code(), ErrorCode::NodeUnreachable | ErrorCode::ChangeInProgress)
+        );
+        let error = print_refusal(error, api);
+        if is_busy { Failure::new(Exit::Busy, error) } else { error.into() }
+    })
 }
 
 /// The highest level that any member supports.

@@ -52,7 +52,7 @@ pub(super) fn is_internal(key: &str) -> bool {
 pub(super) fn terraform_run(labels: &Labels) -> Option<String> {
     let LockInfo { id, operation, version, who, info } = serde_json::from_str(labels.get(TERRAFORM)?).ok()?;
     let operation = operation.strip_prefix("OperationType").unwrap_or(&operation).to_lowercase();
-    // Older nodes don't copy `Who` into labels.
+    // A node copies `Who` into the labels, unless the lock info leaves no room for that.
     let who = if labels.contains_key(USER) { String::new() } else { who };
     let parts = [("", operation), ("by ", who), ("version ", version), ("lock ID ", id), ("info: ", info)];
     let parts =

@@ -23,13 +23,6 @@ pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired)
                 lock.queue_len
             )
         }
-        // Only a leader of 0.4.0 lets such a request block others.
-        NotAcquired::Held(InTheWay { name: other, paused: Some(pause), .. })
-            if !terms.names(name).contains(&other.as_str()) =>
-        {
-            let (name, other, pause) = (quoted(name), quoted(other), notes::pause_line(pause, Reader::of_messages()));
-            format!("{none_is_free}{name} is not free: an earlier request also waits for {other}, {pause}")
-        }
         NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, .. }) => format!("{none_is_free}{}", held_line(lock)),
         NotAcquired::Held(lock) => held_line(lock),
         other => format!("{} is refused: {other}", quoted(name)),

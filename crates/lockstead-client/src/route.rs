@@ -13,10 +13,8 @@ use crate::host::endpoint::Endpoint;
 /// How long a node that has failed is asked after the others, even if it is the leader. Any node forwards, so nothing
 /// is lost.
 const AVOID: Duration = Duration::from_secs(5);
-/// How long a node gets no batches after one has failed: it may be older, or behind a proxy that breaks them.
+/// How long a node gets no batches after one has failed: it may be behind a proxy that breaks them.
 const WITHOUT_BATCHES: Duration = Duration::from_secs(10);
-/// How long a cluster that has refused a poll counts as older. It may be upgraded.
-const WITHOUT_POLLS: Duration = Duration::from_mins(1);
 /// How long the check of a hint may take, and how often it is repeated while it fails.
 pub(crate) const HINT_CHECK: Duration = Duration::from_secs(5);
 /// A client warns of trouble with its nodes at most this often, however many calls meet it.
@@ -52,7 +50,6 @@ struct State {
     /// What went wrong last, unless a node has answered since.
     last_failure: Option<String>,
     warned_at: Option<Instant>,
-    poll_refused_at: Option<Instant>,
     /// How long the latest answer to a batch of the guards' renewals took.
     renewal_batch_time: Duration,
 }
@@ -234,15 +231,6 @@ impl Router {
     /// When the pause began, if a node gets no batches of renewals at present.
     pub(crate) fn renewal_batches_paused_at(&self, endpoint: &Endpoint) -> Option<Instant> {
         self.state().health(endpoint).renewal_batches_paused_at.filter(|at| at.elapsed() < WITHOUT_BATCHES)
-    }
-
-    /// Records that the cluster has refused an acquire with `continued`.
-    pub(crate) fn poll_refused(&self) {
-        self.state().poll_refused_at = Some(Instant::now());
-    }
-
-    pub(crate) fn takes_polls(&self) -> bool {
-        self.state().poll_refused_at.is_none_or(|at| at.elapsed() >= WITHOUT_POLLS)
     }
 
     /// Takes in that a node has decided a call.

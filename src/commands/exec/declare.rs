@@ -6,7 +6,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use lockstead_client::api::{ErrorCode, NewerCode};
+use lockstead_client::api::ErrorCode;
 use lockstead_client::{CallError, Client};
 use tokio::time::sleep;
 
@@ -52,13 +52,6 @@ impl<'a> Declaration<'a> {
         match declared {
             Ok(_) if self.has_failed => say(&format!("the cluster answers now, and knows the job {name}")),
             Ok(_) => {}
-            Err(CallError::BadRequest(refusal))
-                if refusal.newer_code() == Some(NewerCode::NeedsUpgrade) || refusal.code() == ErrorCode::NotFound =>
-            {
-                if overdue_after.is_some() {
-                    say("warning: --overdue-after has no effect until the cluster is at level 3");
-                }
-            }
             Err(error @ (CallError::BadRequest(_) | CallError::OtherCluster { .. })) => {
                 let is_full = matches!(&error, CallError::BadRequest(it) if it.code() == ErrorCode::LimitExceeded);
                 let Failure { exit, message } = error.into();

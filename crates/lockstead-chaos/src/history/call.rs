@@ -24,7 +24,7 @@ pub struct Call {
     pub received_us: Option<u64>,
     /// What came of it.
     pub answer: Answer,
-    /// The holders in the answer, with their terms. Earlier versions did not record them.
+    /// The holders in the answer, with their terms. A history that is written by hand may leave them out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shown: Option<Box<Shown>>,
     /// What the run itself did to this call, if anything.

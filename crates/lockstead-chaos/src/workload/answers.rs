@@ -5,12 +5,13 @@ use serde_json::Value;
 use crate::history::{Answer, Holder, Lost, Op, Shown, Success, Terms};
 use crate::http;
 
-/// Reads the answer to an operation. A success that lacks a field says nothing that could be judged: it counts as an
-/// error of the server.
+/// Reads the answer to an operation. A success or a `held` that lacks a field says nothing that could be judged: it
+/// counts as an error of the server.
 pub(super) fn read(op: &Op, answer: &http::Answer) -> Answer {
     let body = &answer.body;
     let read = match (op, answer.status, answer.code()) {
         (Op::Acquire { .. }, 200, _) => granted(body),
+        (Op::Acquire { .. }, 409, "held") | (Op::Get, 200, _) if shown(answer).is_none() => None,
         (Op::Acquire { .. }, 409, "held") => Some(Answer::Held {
             holders: answer.holder_fences(),
             cooldown: answer.shows_cooldown(),
@@ -32,25 +33,24 @@ pub(super) fn read(op: &Op, answer: &http::Answer) -> Answer {
     read.unwrap_or(Answer::Unknown { why: Lost::ServerError { status: answer.status } })
 }
 
-/// The holders in a get or a `held` about `asked`. An older node names no terms: all its holds are exclusive.
-pub(super) fn shown(asked: &str, answer: &http::Answer) -> Option<Shown> {
+/// The holders in a get or a `held`.
+pub(super) fn shown(answer: &http::Answer) -> Option<Shown> {
     let said = answer.body.get("error").unwrap_or(&answer.body);
-    let shown_len = said["holders"].as_array()?.len() as u64;
-    let lock = said["name"].as_str().unwrap_or(asked);
+    let lock = said["name"].as_str()?;
     Some(Shown {
         lock: lock.to_owned(),
-        holders: answer.holders().filter_map(|said| holder(lock, said)).collect(),
-        holder_count: said["holder_count"].as_u64().unwrap_or(shown_len),
-        permits_taken: said["permits_taken"].as_u64().unwrap_or(shown_len),
+        holders: said["holders"].as_array()?.iter().map(|said| holder(lock, said)).collect::<Option<_>>()?,
+        holder_count: said["holder_count"].as_u64()?,
+        permits_taken: said["permits_taken"].as_u64()?,
     })
 }
 
 fn holder(lock: &str, said: &Value) -> Option<Holder> {
-    let names = said["names"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let names = said["names"].as_array()?.iter().filter_map(Value::as_str);
     let terms = Terms {
         also: names.filter(|name| *name != lock).map(str::to_owned).collect(),
-        permits: said["permits"].as_u64().unwrap_or(1),
-        limit: said.get("limit").map_or(Some(1), Value::as_u64),
+        permits: said["permits"].as_u64()?,
+        limit: said.get("limit")?.as_u64(),
     };
     Some(Holder { fence: said["fence"].as_u64()?, terms, cooldown: !said["cooldown"].is_null() })
 }

@@ -64,10 +64,6 @@ impl Transport {
     /// One try. `None` if nothing of it ever went out.
     pub(super) fn call(&mut self, ground: &Ground, ask: &Ask) -> Option<Told> {
         let in_batch = self.batches.position_of(&ask.op);
-        self.call_as(ground, ask, in_batch)
-    }
-
-    fn call_as(&mut self, ground: &Ground, ask: &Ask, in_batch: Option<Position>) -> Option<Told> {
         let endpoint = &ask.at;
         self.conns.retain(|node, _| ground.endpoints.knows(*node));
         let kept = self.conns.remove(&endpoint.node).filter(Conn::is_idle);
@@ -87,8 +83,6 @@ impl Transport {
             self.conns.insert(endpoint.node, conn);
         }
         let result = match (result, in_batch) {
-            // An older node.
-            (Ok(response), Some(_)) if response.status == 404 => return self.call_as(ground, ask, None),
             (Ok(response), Some(position)) => Ok(position.answer(response)),
             (result, _) => result,
         };
@@ -127,7 +121,7 @@ impl Transport {
             sent_us: ground.us(sent),
             received_us: response.map(|response| ground.us(response.received)),
             answer,
-            shown: response.and_then(|response| answers::shown(&ask.lock, response)).map(Box::new),
+            shown: response.and_then(answers::shown).map(Box::new),
             excuse: None,
         };
         ground.granted_us.fetch_max(granted_us(&call).unwrap_or_default(), Ordering::Relaxed);
@@ -209,7 +203,7 @@ pub(super) fn bytes_of(lock: &str, op: &Op, in_batch: Option<Position>) -> Vec<u
     }
 }
 
-/// One exclusive lock is asked for as older nodes understand it.
+/// Adds the names, and the terms that differ from the default, as the clients do.
 fn add_terms(body: &mut Value, lock: &str, Terms { also, permits, limit }: &Terms) {
     if also.is_empty() {
         body["name"] = lock.into();

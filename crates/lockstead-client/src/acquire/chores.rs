@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::acquire::leftovers::Leftovers;
-use crate::tokens::release::release_run;
+use crate::tokens::release::release_with;
 use crate::tries::nodes::Nodes;
 use crate::types::error::CallError;
 
@@ -41,7 +41,7 @@ impl Default for Chores {
 
 impl Chore {
     /// Repeats the chore until a node answers, unless the client has too many.
-    pub(crate) fn start(mut self, chores: &Arc<Chores>, nodes: &Nodes) {
+    pub(crate) fn start(self, chores: &Arc<Chores>, nodes: &Nodes) {
         let Ok(place) = Arc::clone(&chores.places).try_acquire_owned() else { return };
         let chores = Arc::clone(chores);
         let nodes = nodes.with_timeout(TURN);
@@ -59,10 +59,10 @@ impl Chore {
         });
     }
 
-    async fn try_once(&mut self, nodes: &Nodes) -> Result<(), CallError> {
+    async fn try_once(&self, nodes: &Nodes) -> Result<(), CallError> {
         match self {
             Self::Cancel(leftovers) => leftovers.remove(nodes).await,
-            Self::Release { name, token, result } => release_run(nodes, name, token, *result).await.map(drop),
+            Self::Release { name, token, result } => release_with(nodes, name, token.clone(), *result).await.map(drop),
         }
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use hyper::StatusCode;
-use lockstead_api::{BACKUP_PATH, ClusterAnswer, LIST_PATH};
+use lockstead_api::{BACKUP_PATH, ClusterAnswer};
 use lockstead_core::units::in_words;
 use serde::Deserialize;
 use tokio::time::{Instant, sleep};
@@ -67,17 +67,11 @@ impl Client {
     /// # Errors
     /// As [`Client::backup_up_to`].
     pub async fn backup_with_age(&self, level_max: u8) -> Result<(Bytes, Option<Duration>), CallError> {
-        let taken = match self.take_backup(&Call::get_any(format!("{BACKUP_PATH}?level={level_max}"))).await {
-            // A node of version 0.1.0 takes no query here, and its cluster is at level 1.
-            Err(CallError::BadRequest(refusal)) if refusal.status == StatusCode::BAD_REQUEST => {
-                self.take_backup(&Call::get_any(BACKUP_PATH)).await
-            }
-            taken => taken,
-        };
-        let Taken { endpoint, bytes, age } = taken.map_err(of_a_read)?;
+        let call = Call::get_any(format!("{BACKUP_PATH}?level={level_max}"));
+        let Taken { endpoint, bytes, age } = self.take_backup(&call).await.map_err(of_a_read)?;
         if age != Some(Duration::ZERO) {
             let lack = age.map_or_else(
-                || "may be of any age: that node has an older version, or no leader since its start".to_owned(),
+                || "may be of any age: that node has had no leader since its start".to_owned(),
                 |age| format!("may lack the changes of the last {}", in_words(whole_seconds_ms(age))),
             );
             tracing::warn!(target: "lockstead_client::backup", "no node could confirm that it is up to date. The backup is the state of {endpoint}, which {lack}. \
@@ -158,8 +152,8 @@ impl Client {
             if view.leader.is_none() && best.as_ref().is_some_and(|best| best.endpoint != **endpoint) {
                 continue;
             }
-            let taken = match self.backup_at(endpoint, view, call, time_left.max(ANSWER_GRACE)).await {
-                Ok(taken) => taken?,
+            let taken = match self.ask_anew(endpoint, call, time_left.max(ANSWER_GRACE)).await {
+                Ok(response) => Taken::new(endpoint, response)?,
                 Err(failure) => {
                     failures.note(&self.nodes.router, endpoint, failure);
                     continue;
@@ -175,28 +169,8 @@ impl Client {
         Ok(best)
     }
 
-    /// One node's backup, or its refusal. After a [`Failure`] another node may do better.
-    async fn backup_at(
-        &self,
-        endpoint: &Endpoint,
-        view: &ClusterAnswer,
-        call: &Call,
-        time_max: Duration,
-    ) -> Result<Result<Taken, CallError>, Failure> {
-        let response = self.ask_anew(endpoint, call, time_max).await?;
-        let is_older = response.status == StatusCode::OK && response.age.is_none();
-        if is_older && view.leader.is_some() && !may_be_balancer(endpoint, view) {
-            // An older node doesn't catch up for a backup, but it does for a list. Both must reach the same node.
-            let list = Call::get_any(format!("{LIST_PATH}?limit=1"));
-            if self.ask_anew(endpoint, &list, ANSWER_GRACE).await.is_ok_and(|list| list.status == StatusCode::OK) {
-                let response = self.ask_anew(endpoint, call, time_max).await?;
-                return Ok(Taken::new(endpoint, response).map(|taken| Taken { age: Some(Duration::ZERO), ..taken }));
-            }
-        }
-        Ok(Taken::new(endpoint, response))
-    }
-
-    /// One try on a new connection, which a load balancer may lead to another node than the last.
+    /// One try on a new connection, which a load balancer may lead to another node than the last. After a [`Failure`]
+    /// another node may do better.
     async fn ask_anew(&self, endpoint: &Endpoint, call: &Call, time_max: Duration) -> Result<Response, Failure> {
         let (cluster, sending) = (self.nodes.router.cluster(), Sending::new(Connection::New, time_max));
         let response = self.nodes.exchange.send(endpoint, call, cluster, &sending).await;

@@ -29,7 +29,7 @@ impl Client {
     /// more follow: go on until its `next` is `None`.
     ///
     /// # Errors
-    /// [`CallError`], never an unknown outcome. Older nodes refuse labels, and the oldest a stale read too.
+    /// [`CallError`], never an unknown outcome.
     pub async fn lock_page_with(
         &self,
         prefix: &str,
@@ -61,7 +61,7 @@ impl Client {
     /// `limit` highest by each figure, 1 to 100.
     ///
     /// # Errors
-    /// [`CallError`], never an unknown outcome. Nodes before version 0.4.0 refuse it.
+    /// [`CallError`], never an unknown outcome.
     pub async fn top(&self, prefix: &str, window: Duration, limit: u32) -> Result<Reply<TopAnswer>, CallError> {
         let (window_ms, limit) = (unsigned_ms(window).to_string(), limit.to_string());
         self.nodes.ask(TOP_PATH, &[("prefix", prefix), ("window_ms", &window_ms), ("limit", &limit)]).await

@@ -12,7 +12,7 @@ impl Client {
     /// The level of the cluster, and the version that each member runs now.
     ///
     /// # Errors
-    /// [`CallError`], never an unknown outcome. A node of version 0.1.0 refuses with `not_found`.
+    /// [`CallError`], never an unknown outcome.
     pub async fn upgrade_status(&self) -> Result<Reply<UpgradeAnswer>, CallError> {
         self.nodes.ask(UPGRADE_PATH, &[]).await
     }

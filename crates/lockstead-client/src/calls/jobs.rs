@@ -72,7 +72,7 @@ impl Client {
     /// how long after the start of a period this job is overdue; `None` keeps its setting.
     ///
     /// # Errors
-    /// [`CallError`]; it is safe to call again. A cluster below level 3 refuses the call.
+    /// [`CallError`]; it is safe to call again.
     pub async fn declare_job(
         &self,
         name: &str,

@@ -5,9 +5,7 @@ use std::time::{Duration, SystemTime};
 use bytes::{Buf as _, Bytes};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use lockstead_api::{
-    ErrorCode, HISTORY_PATH, LockHistory, REQUEST_GRACE_MS, WATCH_BEAT_MS, WATCH_PATH, WatchState, WatchedHold,
-};
+use lockstead_api::{HISTORY_PATH, LockHistory, REQUEST_GRACE_MS, WATCH_BEAT_MS, WATCH_PATH, WatchState, WatchedHold};
 use lockstead_core::events::Watched;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
@@ -173,7 +171,7 @@ impl Client {
     /// one page: `after` is empty for the first, and then the `next` of the page before.
     ///
     /// # Errors
-    /// [`CallError`], never an unknown outcome. Nodes before version 0.3.0 refuse a prefix, `since` and `after`.
+    /// [`CallError`], never an unknown outcome.
     pub async fn history_page(
         &self,
         locks: &Watched,
@@ -312,24 +310,12 @@ impl Watch {
         // At first, a silent node must leave time for the others.
         let share = time_max.checked_div(u32::try_from(nodes).unwrap_or(u32::MAX)).filter(|_| !self.has_opened);
         let opening_max = share.map_or(OPENING_MAX, |share| share.clamp(OPENING_MIN, OPENING_MAX));
-        let (mut failures, mut too_old) = (Failures::default(), 0);
+        let mut failures = Failures::default();
         while nodes > 0 && (self.has_opened || begun.elapsed() <= time_max) {
             self.turn += 1;
-            let failure = match self.try_at(self.endpoint(), &call, opening_max).await {
-                Ok(Ok(stream)) => return Ok(Some(stream)),
-                Ok(Err(failure)) => {
-                    too_old = 0;
-                    failure
-                }
-                Err(CallError::BadRequest(mut refusal)) if refusal.code() == ErrorCode::NotFound => {
-                    too_old += 1;
-                    if too_old == nodes {
-                        "these nodes are too old for watch: upgrade them".clone_into(&mut refusal.body.error.message);
-                        return Err(CallError::BadRequest(refusal));
-                    }
-                    Failure::NotSent("it is too old for watch".to_owned())
-                }
-                Err(refused) => return Err(refused),
+            let failure = match self.try_at(self.endpoint(), &call, opening_max).await? {
+                Ok(stream) => return Ok(Some(stream)),
+                Err(failure) => failure,
             };
             failures.note(&self.client.nodes.router, self.endpoint(), failure);
             if !self.has_opened && failures.show_wrong_endpoints(&self.client.nodes.router, time_max) {

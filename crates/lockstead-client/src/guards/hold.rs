@@ -16,7 +16,7 @@ use crate::host::clock::Moment;
 use crate::host::log;
 use crate::tokens::late_releases::Note;
 use crate::tokens::process::{Counted, RegisteredGuard};
-use crate::tokens::release::{release_as_done, release_run};
+use crate::tokens::release::{release_as_done, release_with};
 use crate::tokens::renew::renew_by;
 use crate::tokens::standing::{LostReason, Standing};
 use crate::tries::nodes::Nodes;
@@ -296,7 +296,7 @@ impl Hold {
         }
         let result = result.or(FAILED.filter(|_| is_lost && self.is_run));
         let note = self.note_release(result);
-        let reply = release_run(self.nodes(), &self.name, &self.token.into(), result).await;
+        let reply = release_with(self.nodes(), &self.name, self.token.into(), result).await;
         if let Some(note) = note {
             note.settle(&reply);
         }

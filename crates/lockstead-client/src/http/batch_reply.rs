@@ -1,15 +1,13 @@
 //! The types that pass between a try and the lane or batch that carries it.
 
-use std::sync::{Arc, Mutex, PoisonError};
-
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 use crate::http::exchange::{Response, SendError};
 
 /// The calls that a batch can carry.
-#[derive(Clone, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind {
-    Acquire(LateAnswers),
+    Acquire,
     Renew,
     Release,
     Cancel,
@@ -26,32 +24,17 @@ pub(crate) enum BatchReply {
     Turn(watch::Sender<()>),
 }
 
-/// The replies to acquires that were dropped while their batches went on. They are read only if the cluster refuses a
-/// cancel, to release grants that nobody will use.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct LateAnswers(Arc<Mutex<Vec<oneshot::Receiver<BatchReply>>>>);
-
 impl Kind {
-    pub(crate) fn is_renewal(&self) -> bool {
+    pub(crate) fn is_renewal(self) -> bool {
         matches!(self, Self::Renew)
     }
 
-    pub(crate) fn name(&self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
-            Self::Acquire(_) => "acquire",
+            Self::Acquire => "acquire",
             Self::Renew => "renew",
             Self::Release => "release",
             Self::Cancel => "cancel",
         }
-    }
-}
-
-impl LateAnswers {
-    pub(crate) fn expect(&self, answer: oneshot::Receiver<BatchReply>) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(answer);
-    }
-
-    pub(crate) fn take(&self) -> Vec<oneshot::Receiver<BatchReply>> {
-        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

@@ -89,7 +89,7 @@ impl Batch {
             router.batch_answered(endpoint);
         }
         let reply = match result {
-            // An older node refuses batches. If the refusal is meant for every call, each will get it when it is sent
+            // A proxy may refuse only batches. If the refusal is meant for every call, each will get it when it is sent
             // alone.
             Ok(response) if response.status.is_client_error() => BatchReply::SendAlone,
             Ok(response) if response.status == StatusCode::OK => {

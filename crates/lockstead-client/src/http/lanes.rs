@@ -63,11 +63,9 @@ pub(crate) struct UnderWay<'a> {
     pub(crate) has_others: bool,
 }
 
-/// A try's slot in a lane. If the slot of an acquire is dropped after it was sent, its reply goes to the call's
-/// [`crate::http::batch_reply::LateAnswers`].
+/// A try's slot in a lane.
 pub(crate) struct Slot<'a> {
     lanes: &'a Lanes,
-    kind: &'a Kind,
     sending: &'a Sending,
     reply: Option<oneshot::Receiver<BatchReply>>,
 }
@@ -117,7 +115,7 @@ struct RequestTask {
 }
 
 impl Lanes {
-    pub(crate) fn count(&self, kind: &Kind) -> UnderWay<'_> {
+    pub(crate) fn count(&self, kind: Kind) -> UnderWay<'_> {
         let count = &self.under_way[usize::from(kind.is_renewal())];
         UnderWay { count, has_others: count.fetch_add(1, Ordering::Relaxed) > 0 }
     }
@@ -132,7 +130,7 @@ impl Lanes {
         self: &'a Arc<Self>,
         nodes: (&Exchange, &Arc<Router>),
         endpoint: &Endpoint,
-        (kind, body): (&'a Kind, &Bytes),
+        (kind, body): (Kind, &Bytes),
         sending: &'a Arc<Sending>,
     ) -> Slot<'a> {
         let runtime = Handle::current().id();
@@ -141,7 +139,7 @@ impl Lanes {
         let body = RequestBody::new(body.clone(), sending.queued_since);
         let operation = Operation { name: kind.name(), body, sending: Arc::clone(sending), reply };
         self.update(nodes, &key, |lane| lane.queue.push_back(operation));
-        Slot { lanes: self, kind, sending, reply: Some(receiver) }
+        Slot { lanes: self, sending, reply: Some(receiver) }
     }
 
     /// Changes a lane, and starts the requests that it has room for.
@@ -213,12 +211,9 @@ impl Slot<'_> {
 
     fn leave(&mut self) {
         let Some(reply) = self.reply.take() else { return };
-        // With this lock held, no batch can take the try between the check and the drop.
+        // With this lock held, no batch is about to take the try. So afterwards it is certain whether the try was sent.
         let _in_use = self.lanes.in_use();
-        match self.kind {
-            Kind::Acquire(late) if self.sending.has_connected() => late.expect(reply),
-            _ => drop(reply),
-        }
+        drop(reply);
     }
 }
 

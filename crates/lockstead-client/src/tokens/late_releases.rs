@@ -16,7 +16,7 @@ use std::time::Duration;
 use lockstead_api::{JobResult, Secret};
 
 use crate::host::process::PerProcess;
-use crate::tokens::release::release_run;
+use crate::tokens::release::release_with;
 use crate::tries::nodes::Nodes;
 use crate::types::error::CallError;
 
@@ -67,7 +67,7 @@ impl LateRelease {
     /// Repeats the release for an acquire that has `time_left`. After an answer no copy can do harm, because a token is never
     /// used for another hold.
     pub(crate) async fn repeat(&self, nodes: &Nodes, time_left: Duration) -> Result<(), CallError> {
-        match release_run(&nodes.with_timeout(time_left), &self.name, &self.token, self.result).await {
+        match release_with(&nodes.with_timeout(time_left), &self.name, self.token.clone(), self.result).await {
             // The acquire has reached the leader, so its error must not say that nothing was changed.
             Err(error) if error.is_unanswered() => {
                 let last = format!("an earlier release of this hold may still arrive, and its repeat failed: {error}");

@@ -25,7 +25,7 @@ use tokio::task;
 use crate::host::clock::Moment;
 use crate::host::process::PerProcess;
 use crate::tokens::late_releases::Note;
-use crate::tokens::release::release_run;
+use crate::tokens::release::release_with;
 use crate::tokens::standing::{LostReason, Standing};
 use crate::tries::nodes::Nodes;
 use crate::types::lease::Lease;
@@ -271,7 +271,7 @@ impl Counted {
             && !lease.valid_for().is_zero()
         {
             let note = Note::of(&name, &token, None);
-            note.settle(&release_run(&nodes, &name, &token, None).await);
+            note.settle(&release_with(&nodes, &name, token.clone(), None).await);
         }
     }
 

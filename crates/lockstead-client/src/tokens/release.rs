@@ -4,46 +4,15 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyper::StatusCode;
-use lockstead_api::{JobResult, NewerCode, RELEASE_PATH, ReleaseAnswer, ReleaseRequest, Secret};
+use lockstead_api::{JobResult, RELEASE_PATH, ReleaseAnswer, ReleaseRequest, Secret};
 
-use crate::host::log;
 use crate::http::batch_reply::Kind;
 use crate::tries::json::{not_holder, plan, post, refused};
 use crate::tries::nodes::Nodes;
 use crate::tries::series::Tries;
 use crate::tries::transport::Plan;
-use crate::types::error::{CallError, Refusal};
+use crate::types::error::CallError;
 use crate::types::outcome::{ReleaseOutcome, Reply};
-
-/// Releases a grant that nobody will use.
-pub(crate) async fn release_unused(nodes: &Nodes, name: &str, token: Secret) {
-    if let Err(error) = release_with(nodes, name, token, None).await {
-        let message = format!("an unused grant of {name:?} expires by itself: {error}");
-        log::debug_later(move || tracing::debug!(target: "lockstead_client::client", "{message}"));
-    }
-}
-
-/// Releases the lock of a guard, with as much of its run's result as the cluster knows. Older ones know a failure but
-/// not its cause, or no result at all.
-pub(crate) async fn release_run(
-    nodes: &Nodes,
-    name: &str,
-    token: &Secret,
-    mut result: Option<(JobResult, Option<u8>)>,
-) -> Result<Reply<ReleaseOutcome>, CallError> {
-    let is_too_new = |refusal: &Refusal| {
-        refusal.status == StatusCode::BAD_REQUEST || refusal.newer_code() == Some(NewerCode::NeedsUpgrade)
-    };
-    loop {
-        match release_with(nodes, name, token.clone(), result).await {
-            Err(CallError::BadRequest(refusal)) if result.is_some() && is_too_new(&refusal) => {
-                let has_cause = matches!(result, Some((JobResult::TimedOut, _) | (_, Some(_))));
-                result = has_cause.then_some((JobResult::Failed, None));
-            }
-            reply => return reply,
-        }
-    }
-}
 
 /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
 #[inline(never)]

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::host::endpoint::Endpoint;
 use crate::host::log;
@@ -16,9 +16,6 @@ use crate::route::{HINT_CHECK, Router};
 use crate::tries::failures::Failure;
 use crate::tries::verdict::failure_in;
 
-/// The time until the first liveness probe of a node that has a waiting request, and the time between probes.
-const PROBE_FIRST: Duration = Duration::from_secs(1);
-const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The bounds of [`Transport::patience`].
 const PATIENCE_MIN: Duration = Duration::from_secs(1);
 const PATIENCE_MAX: Duration = Duration::from_secs(6);
@@ -78,13 +75,13 @@ impl Transport<'_> {
     /// Sends a request. It goes through a lane if other requests that could share a batch are in flight.
     async fn send(self, endpoint: &Endpoint, plan: &Plan, sending: &Arc<Sending>) -> Result<Response, SendError> {
         let alone = || Box::pin(self.exchange.send(endpoint, &plan.call, self.router.cluster(), sending));
-        let counted = plan.kind.as_ref().map(|kind| (kind, self.lanes.count(kind)));
+        let counted = plan.kind.map(|kind| (kind, self.lanes.count(kind)));
         if let Some((kind, under_way)) = &counted
             && under_way.has_others
             && (!kind.is_renewal() || self.router.takes_renewal_batches(endpoint))
         {
             let joined = Instant::now();
-            let slot = self.lanes.join((self.exchange, self.router), endpoint, (kind, &plan.call.body), sending);
+            let slot = self.lanes.join((self.exchange, self.router), endpoint, (*kind, &plan.call.body), sending);
             match slot.reply().await {
                 BatchReply::Response(response) => return Ok(response),
                 BatchReply::Failed(error) => return Err(error),
@@ -117,30 +114,11 @@ impl Transport<'_> {
         }
     }
 
-    /// How late the answer to a poll or a probe may be. Each wait that was `abandoned` before doubles this, because the link
+    /// How late the answer to a poll may be. Each wait that was `abandoned` before doubles this, because the link
     /// may only be slow.
     pub(crate) fn patience(self, endpoint: &Endpoint, abandoned: u32) -> Duration {
         let usual = PATIENCE_MIN.max(self.router.round_trip(endpoint) * 3);
         usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(PATIENCE_MAX)
-    }
-
-    /// Probes a node of an older cluster that has a long wait, and returns once the node stops answering. Without probes, a
-    /// dead node would look like that wait.
-    pub(crate) async fn until_silent(self, endpoint: &Endpoint, abandoned: u32) -> String {
-        sleep(PROBE_FIRST).await;
-        loop {
-            let sending = Sending::new(Connection::Pooled, self.patience(endpoint, abandoned));
-            let answer = self.is_alive(endpoint, &sending).await;
-            let why = match answer {
-                Err(SendError::NotSent(why) | SendError::NoAnswer(why)) => why,
-                Err(SendError::Closed) => self.why_closed(),
-                _ => {
-                    sleep(PROBE_INTERVAL).await;
-                    continue;
-                }
-            };
-            return format!("it stopped answering during the wait: {why}");
-        }
     }
 
     /// Checks in the background whether the address that the nodes give for the leader leads to this cluster, if a

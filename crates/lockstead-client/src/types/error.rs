@@ -78,7 +78,7 @@ pub enum CallError {
         /// What the last try met at each node.
         last: String,
     },
-    /// The request itself is wrong, or the cluster is too old for it. Nothing was changed; calling again without a
+    /// The request itself is wrong, or the cluster refuses it. Nothing was changed; calling again without a
     /// correction is useless.
     #[error("{}", .0.message())]
     BadRequest(Refusal),
@@ -111,7 +111,7 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Whether a node has refused this field of the request, as an older one does if it doesn't know the field.
+    /// Whether a node has refused this field of the request.
     pub(crate) fn refuses_field(&self, field: &str) -> bool {
         matches!(self, Self::BadRequest(refusal) if refusal.body.error.field.as_deref() == Some(field))
     }

@@ -7,8 +7,6 @@ use lockstead_api::{AcquireBody, Secret};
 
 /// The longest wait of one request. Only its answer shows that its connection is still alive.
 pub(crate) const POLL_MAX: Duration = Duration::from_secs(5);
-/// The same for a cluster that keeps no place after a poll. Proxies cut connections that are silent for a minute.
-pub(crate) const OLDER_WAIT_MAX: Duration = Duration::from_secs(50);
 
 /// How long to wait for a lock that is held.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -146,22 +144,22 @@ mod tests {
 
     fn check(wait: Wait, waited_s: u64, ask_s: u64, more: bool) {
         let expected = NextWait { ask: Duration::from_secs(ask_s), more };
-        assert_eq!(wait.next(Duration::from_secs(waited_s), OLDER_WAIT_MAX), expected);
+        assert_eq!(wait.next(Duration::from_secs(waited_s), POLL_MAX), expected);
     }
 
     #[test]
-    fn a_wait_is_cut_into_requests_that_no_proxy_cuts() {
+    fn a_wait_is_cut_into_polls() {
         let ten_minutes = Wait::UpTo(Duration::from_mins(10));
-        check(ten_minutes, 0, 50, true);
-        check(ten_minutes, 550, 50, false);
-        check(ten_minutes, 575, 25, false);
+        check(ten_minutes, 0, 5, true);
+        check(ten_minutes, 595, 5, false);
+        check(ten_minutes, 598, 2, false);
         check(ten_minutes, 601, 0, false);
     }
 
     #[test]
     fn no_wait_asks_for_none_and_forever_always_asks_for_more() {
         check(Wait::No, 0, 0, false);
-        check(Wait::Forever, 1_000_000, 50, true);
+        check(Wait::Forever, 1_000_000, 5, true);
     }
 
     #[test]

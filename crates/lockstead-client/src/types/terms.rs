@@ -1,9 +1,9 @@
 //! The terms of an acquire: shared locks, semaphores, several locks at once, pools, and schedules.
 
-use lockstead_api::{AcquireRequest, ErrorCode, LockMode};
+use lockstead_api::{AcquireRequest, LockMode};
 use lockstead_core::Share;
 
-use crate::types::error::{CallError, Refusal};
+use crate::types::error::CallError;
 use crate::types::request::Acquire;
 use crate::types::schedule::Schedule;
 
@@ -85,7 +85,7 @@ impl AcquireTerms {
         Ok(())
     }
 
-    /// Adds the terms to a body. Those that are not used stay out: an older node refuses fields that it doesn't know.
+    /// Adds the terms to a body. Those that are not used stay out.
     pub(crate) fn add_to(&self, mut body: AcquireRequest) -> AcquireRequest {
         (body.mode, body.limit, body.permits) = (self.shared.then_some(LockMode::Shared), self.limit, self.permits);
         if !self.also.is_empty() {
@@ -97,27 +97,5 @@ impl AcquireTerms {
         body.sequence = self.sequence;
         self.schedule.add_to(&mut body);
         body
-    }
-
-    /// Says what to do if an older node has refused the terms.
-    pub(crate) fn explain(&self, mut refusal: Refusal) -> Refusal {
-        let is_unknown =
-            refusal.code() == ErrorCode::InvalidField && refusal.body.error.message.starts_with("unknown field");
-        if is_unknown && *self != Self::default() {
-            let what = if self.schedule.is_given() {
-                "scheduled jobs"
-            } else if self.sequence.is_some() {
-                "sequence numbers"
-            } else if self.any_of.is_some() {
-                "pools"
-            } else {
-                "shared locks, semaphores and several locks at once"
-            };
-            let message = &mut refusal.body.error.message;
-            *message = format!(
-                "{message}: this node is too old for {what}. Upgrade all nodes, then run `lockstead upgrade finish`"
-            );
-        }
-        refusal
     }
 }

@@ -1,12 +1,9 @@
 //! Calls that are made at the same time.
 
-use std::sync::Arc;
-
 use futures::future::join_all;
 use futures::poll;
 use lockstead_client::{Acquire, AcquireOutcome, Claim, Client, ReleaseOutcome, Renew, Wait};
 use serde_json::{Value, json};
-use tokio::sync::Notify;
 
 use crate::fake::{Asked, FakeNode, Step, error, say, until};
 use crate::{GRANT, HELD, acquire, client};
@@ -148,43 +145,16 @@ async fn a_batch_is_closed_when_its_last_caller_leaves() {
 }
 
 #[tokio::test]
-async fn the_grant_of_a_caller_that_has_left_is_released_even_if_it_comes_after_the_search() {
-    let answer = Arc::new(Notify::new());
-    let late = Step::SayWhen(Arc::clone(&answer), answers(&[(200, GRANT), (409, HELD)]));
-    let node = FakeNode::start(vec![late, say(409, HELD), say(200, RELEASED)]).await;
-    node.make_older();
+async fn the_acquire_of_a_caller_that_has_left_its_batch_is_cancelled() {
+    let node = FakeNode::start(vec![Step::Hang]).await;
     let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
     let calls = async {
         let (mut leaving, mut staying) = (Box::pin(client.acquire(&request)), Box::pin(client.acquire(&request)));
         assert!(poll!(&mut leaving).is_pending() && poll!(&mut staying).is_pending());
         until(|| targets(&node).len() == 2).await;
         drop(leaving);
-        until(|| targets(&node).len() == 3).await;
-        answer.notify_one();
-        until(|| targets(&node).len() == 4).await;
+        until(|| !node.cancels().is_empty()).await;
     };
     in_company(&client, &node, calls).await;
-    assert_eq!(targets(&node), ["release", "batch", "acquire", "release"]);
-    assert_eq!(node.asked()[3].body["token"], "000102030405060708090a0b0c0d0e0f");
-}
-
-#[tokio::test]
-async fn of_the_grants_that_a_slow_batch_brings_only_those_are_released_that_no_caller_has() {
-    let other = GRANT.replace(r#""fence":7"#, r#""fence":8"#).replace("0001", "ffff");
-    let answer = Arc::new(Notify::new());
-    let late = Step::SayWhen(Arc::clone(&answer), answers(&[(200, GRANT), (200, &other), (409, HELD)]));
-    let node = FakeNode::start(vec![late, say(200, GRANT), say(200, GRANT), say(200, RELEASED)]).await;
-    node.make_older();
-    let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
-    let calls = async {
-        let [mut same, mut second, mut staying] = [(); 3].map(|()| Box::pin(client.acquire(&request)));
-        assert!(poll!(&mut same).is_pending() && poll!(&mut second).is_pending() && poll!(&mut staying).is_pending());
-        // Their repeats are answered. One is polled after the other, so they share no batch.
-        assert_eq!([same.await.unwrap().body, second.await.unwrap().body], [GRANT, GRANT]);
-        answer.notify_one();
-        until(|| targets(&node).len() >= 5).await;
-    };
-    in_company(&client, &node, calls).await;
-    assert_eq!(targets(&node), ["release", "batch", "acquire", "acquire", "release"]);
-    assert_eq!(node.asked()[4].body["token"], "ffff02030405060708090a0b0c0d0e0f");
+    assert_eq!(node.cancels()[0]["request_id"], operations(&node.asked()[1])[0]["acquire"]["request_id"]);
 }

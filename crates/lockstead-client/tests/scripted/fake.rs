@@ -53,8 +53,6 @@ struct State {
     is_resumed: watch::Sender<bool>,
     asked: Mutex<Vec<Asked>>,
     is_frozen: AtomicBool,
-    /// It refuses cancels.
-    is_older: AtomicBool,
     /// Requests to this path get no answer.
     silent_path: Mutex<&'static str>,
     hanging: AtomicUsize,
@@ -126,11 +124,6 @@ impl FakeNode {
         self.state.hanging.load(Ordering::Relaxed)
     }
 
-    /// From now on it refuses cancels.
-    pub(crate) fn make_older(&self) {
-        self.state.is_older.store(true, Ordering::Relaxed);
-    }
-
     /// From now on each answer takes this long.
     pub(crate) fn slow_down(&self, delay: Duration) {
         *self.state.delay.lock().unwrap() = delay;
@@ -154,7 +147,6 @@ impl FakeNode {
             is_resumed: watch::Sender::new(false),
             asked: Mutex::default(),
             is_frozen: AtomicBool::new(false),
-            is_older: AtomicBool::new(false),
             silent_path: Mutex::default(),
             hanging: AtomicUsize::new(0),
             given_up: Semaphore::new(0),
@@ -215,7 +207,6 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
                     return state.keep_silent(&mut stream).await;
                 }
                 let step = match request.target.as_str() {
-                    CANCEL if state.is_older.load(Ordering::Relaxed) => Some(error(404, "not_found")),
                     WHO | CANCEL => Some(say(200, "{}")),
                     _ => state.script.lock().unwrap()(&request),
                 };

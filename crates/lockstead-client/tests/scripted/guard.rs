@@ -84,27 +84,6 @@ async fn a_guard_and_an_unconfirmed_success_say_how_the_hold_has_ended() {
 }
 
 #[tokio::test]
-async fn a_result_that_the_cluster_does_not_know_never_fails_a_release() {
-    for (status, code) in [(409, "needs_upgrade"), (400, "invalid_field")] {
-        let node = FakeNode::start_with_rule(move |asked| match asked.target.as_str() {
-            "/v1/locks/acquire" => say(200, &GRANT.replace("4000", "600000")),
-            _ if asked.body.get("result").is_some() => error(status, code),
-            _ => say(200, RELEASED),
-        })
-        .await;
-        let lock = client(&[&node.endpoint]).lock("l");
-        lock.acquire().await.unwrap().failed_with_exit_code(3).await.unwrap();
-        lock.acquire().await.unwrap().done().await.unwrap();
-        let releases = node.asked().into_iter().filter(|asked| asked.target.ends_with("release"));
-        let results: Vec<_> = releases.map(|asked| json!([asked.body["result"], asked.body["exit_code"]])).collect();
-        assert_eq!(
-            json!(results),
-            json!([["failed", 3], ["failed", null], [null, null], ["done", null], [null, null]])
-        );
-    }
-}
-
-#[tokio::test]
 async fn work_is_stopped_when_the_lock_is_lost_and_not_begun_without_it() {
     let node =
         FakeNode::start(vec![say(409, HELD), say(200, GRANT), error(409, "not_holder"), say(200, RELEASED)]).await;
@@ -193,26 +172,24 @@ async fn drop_when_sent<T>(node: &FakeNode, call: impl Future<Output = T>) {
 }
 
 #[tokio::test]
-async fn a_dropped_acquire_without_an_owner_releases_what_it_got_from_an_older_cluster() {
+async fn a_dropped_acquire_without_an_owner_is_cancelled() {
     for kind in ["acquire", "acquire_unless", "try_acquire"] {
-        let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED)]).await;
-        node.make_older();
+        let node = FakeNode::start(vec![Step::Hang]).await;
         let lock = client(&[&node.endpoint]).lock("l");
         match kind {
             "acquire" => drop_when_sent(&node, lock.acquire()).await,
             "acquire_unless" => drop_when_sent(&node, lock.acquire_unless(std::future::pending())).await,
             _ => drop_when_sent(&node, lock.try_acquire()).await,
         }
-        until(|| calls(&node).len() >= 3).await;
-        assert_eq!(calls(&node), ["acquire", "acquire", "release"], "{kind}");
-        assert_eq!(node.asked()[0].body["request_id"], node.asked()[1].body["request_id"]);
+        until(|| !node.cancels().is_empty()).await;
+        assert_eq!(calls(&node), ["acquire"], "{kind}");
+        assert_eq!(node.cancels()[0], json!({"name": "l", "request_id": node.asked()[0].body["request_id"]}), "{kind}");
     }
 }
 
 #[tokio::test]
 async fn a_dropped_acquire_never_releases_the_lock_of_the_next_call() {
     let node = FakeNode::start(vec![Step::Hang, say(200, GRANT), say(200, RELEASED), say(200, GRANT)]).await;
-    node.make_older();
     let lock = client(&[&node.endpoint]).lock("l");
     drop_when_sent(&node, lock.acquire_as("me")).await;
     until(|| !node.cancels().is_empty()).await;

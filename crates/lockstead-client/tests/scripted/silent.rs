@@ -7,7 +7,6 @@ use lockstead_client::{
 };
 use tokio::time::Instant;
 
-use crate::batches::RELEASED;
 use crate::fake::{FakeNode, Step, error, error_after, error_body, nobody, say, until};
 use crate::{GRANT, HELD, acquire, client, client_with, promotion};
 
@@ -68,16 +67,13 @@ async fn a_node_that_was_silent_is_not_asked_first_by_the_next_call() {
 }
 
 #[tokio::test]
-async fn a_lock_that_a_closed_copy_may_have_got_is_searched_for_at_an_older_cluster() {
+async fn a_lock_that_a_closed_copy_may_have_got_is_cancelled() {
     let silent = FakeNode::start_hanging().await;
-    let node = FakeNode::start(vec![say(409, HELD), say(200, GRANT), say(200, RELEASED)]).await;
-    node.make_older();
+    let node = FakeNode::start(vec![say(409, HELD)]).await;
     let reply = client(&[&silent.endpoint, &node.endpoint]).acquire(&acquire(Wait::No)).await.unwrap();
     assert!(matches!(reply.outcome, AcquireOutcome::Held(_)), "{reply:?}");
-    until(|| node.asked().len() == 3).await;
-    let asked = node.asked();
-    assert_eq!(asked[0].body["request_id"], asked[1].body["request_id"]);
-    assert_eq!(asked[2].target, "/v1/locks/release");
+    until(|| !node.cancels().is_empty()).await;
+    assert_eq!(node.cancels()[0]["request_id"], silent.asked()[0].body["request_id"]);
 }
 
 #[tokio::test]

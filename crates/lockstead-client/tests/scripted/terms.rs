@@ -44,12 +44,10 @@ async fn a_refusal_names_the_lock_in_the_way_and_counts_its_holders() {
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_too_old_says_so() {
-    let unknown = r#"{"error":{"code":"invalid_field","message":"unknown field \"mode\""}}"#;
-    let node = FakeNode::start(vec![error(409, "needs_upgrade"), say(400, unknown)]).await;
+async fn a_refusal_has_its_code() {
+    let node = FakeNode::start(vec![error(409, "needs_upgrade")]).await;
     let lock = client(&[&node.endpoint]).lock("l").shared();
     let Err(AcquireError::Call(CallError::BadRequest(refusal))) = lock.acquire().await else { panic!("no refusal") };
     assert_eq!(refusal.newer_code(), Some(NewerCode::NeedsUpgrade));
     assert!(refusal.message().ends_with("(needs_upgrade)"), "{refusal:?}");
-    assert!(lock.acquire().await.unwrap_err().to_string().contains("this node is too old"));
 }

@@ -12,9 +12,9 @@ use crate::workload::at_least_ms;
 
 /// A call may outlast its timeout by this much for a request that it has sent, and once more for its cancel.
 const GRACE_MS: u64 = 6_000;
-/// The most requests that a call makes in a row, beside its polls: a greeting, one that an older cluster refuses, and
-/// one without a wait. It may also queue behind the acquires of a burst.
-const REQUESTS_MAX: u64 = 4;
+/// The most requests that a call makes in a row, beside its polls: a greeting, and one without a wait. It may also queue
+/// behind the acquires of a burst, which counts as a third.
+const REQUESTS_MAX: u64 = 3;
 /// With this timeout, a call gets past one silent node.
 const DETOUR_MS: u64 = 10_000;
 
