@@ -113,7 +113,7 @@ async fn measure(args: &BenchArgs) -> Result<Measured, Failure> {
     };
     let holder = client(&args.nodes)?;
     // This request fails early if no node answers, so that the error is reported once and not by every client.
-    holder.get(&own(0).name, Freshness::Linearizable).await?;
+    holder.lock_state(&own(0).name, Freshness::Linearizable).await?;
     let taken = stream::iter(&holds).map(|hold| take(&holder, hold, &terms)).buffered(AT_ONCE);
     let tokens: Vec<_> = taken.try_collect().await.map_err(|why| Failure::new(Exit::Unavailable, why))?;
     let operations = clients.map(|number| match args.workload {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use lockstead_client::api::{GetAnswer, HolderBody};
+use lockstead_client::api::HolderBody;
 use lockstead_flock::Hold;
 use serde_json::json;
 
@@ -35,8 +35,8 @@ pub(super) async fn print_as_text(files: &Files, name: &str) -> Result<Exit, Fai
 pub(super) async fn print_as_json(files: &Files, name: &str) -> Result<Exit, Failure> {
     file_locks::warn_if_missing(files);
     if let Some(hold) = file_locks::hold(files, name)? {
-        let holders = vec![with_fields(file_locks::holder_body(&hold), &hold)];
-        print_json(&GetAnswer { name: name.to_owned(), holders, waiters: Vec::new(), stale: false }).await?;
+        let holder = with_fields(file_locks::holder_body(&hold), &hold);
+        print_json(&json!({"name": name, "holders": [holder], "waiters": []})).await?;
         return Ok(Exit::Done);
     }
     let mut response = json!({"error": {"code": "not_held", "message": not_held(files, name)}});

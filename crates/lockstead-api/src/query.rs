@@ -473,7 +473,7 @@ mod tests {
     fn a_name_comes_out_of_the_query_as_it_went_in_byte_for_byte() {
         for name in crate::read::tests::FIELD_NAMES {
             let query = GetQuery { name: LockName::parse(name).unwrap(), consistency: Consistency::Stale };
-            assert_eq!(GetQuery::parse(&query.encode()), Ok(query));
+            assert_eq!(GetQuery::parse(&crate::read::tests::encoded(&query)), Ok(query));
         }
     }
 

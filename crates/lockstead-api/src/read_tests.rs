@@ -1,12 +1,13 @@
 //! Scripts: a body and what becomes of it.
 
 use lockstead_core::{Acquire, Extent, LockKey, Mode, Proof, Release, Renew, Token};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::*;
 use crate::mutations::check_mutations;
 use crate::{
-    AcquireBody, AddMemberBody, AddressesBody, GetQuery, LeaderBody, MemberChange, ReleaseBody, RenewBody, Secret,
-    TermsBody, parse_if_match, parse_member_id,
+    AcquireRequest, AddMemberBody, AddressesBody, Consistency, GetQuery, LeaderBody, MemberChange, ReleaseRequest,
+    RenewBody, Secret, TermsBody, parse_if_match, parse_member_id,
 };
 
 /// Names that have gone wrong in the field.
@@ -41,12 +42,21 @@ pub(crate) const FIELD_NAMES: [&str; 26] = [
 
 const TOKEN: &str = "000102030405060708090a0b0c0d0e0f";
 
+/// A query as a client writes it.
+pub(crate) fn encoded(query: &GetQuery) -> String {
+    let name = utf8_percent_encode(query.name.as_str(), NON_ALPHANUMERIC);
+    match query.consistency {
+        Consistency::Linearizable => format!("name={name}"),
+        Consistency::Stale => format!("name={name}&consistency=stale"),
+    }
+}
+
 fn parse_acquire(body: &[u8], ttl_ms_max: u64) -> Result<Acquire, ErrorBody> {
-    parse(body, ttl_ms_max, |body: AcquireBody| body.check(ttl_ms_max))
+    parse(body, ttl_ms_max, |body: AcquireRequest| body.check(ttl_ms_max))
 }
 
 fn parse_release(body: &[u8]) -> Result<Release, ErrorBody> {
-    parse(body, 0, ReleaseBody::check)
+    parse(body, 0, ReleaseRequest::check)
 }
 
 fn parse_renew(body: &[u8], ttl_ms_max: u64) -> Result<Renew, ErrorBody> {
@@ -242,16 +252,14 @@ fn a_full_acquire_is_read_field_by_field() {
 
 #[test]
 fn unknown_fields_are_refused_by_name() {
-    for field in ["ttl", "TTL_MS", "names", "namespace", "session", "mode", "permits", "delay", "token", "", "ü"] {
+    for field in ["ttl", "TTL_MS", "namespace", "session", "delay", "token", "", "ü"] {
         check_acquire(&format!(r#"{{"name":"a","{field}":1}}"#), format!("invalid_field {field}").trim_end());
     }
     check_release(&format!(r#"{{"name":"a","token":"{TOKEN}","owner":"o"}}"#), "invalid_field owner");
     check_renew(r#"{"name":"a","owner":"o","wait_ms":1}"#, "invalid_field wait_ms");
     let error = parse_acquire(br#"{"ttl":5,"name":1}"#, 1_000).unwrap_err().error;
-    assert_eq!(
-        error.allowed.as_deref(),
-        Some("name, ttl_ms, wait_ms, owner, request_id, queued_ms, delay_ms, metadata, unless_done")
-    );
+    let allowed = error.allowed.unwrap();
+    assert!(allowed.starts_with("name, names, any_of, ") && allowed.ends_with(", zone_rule, at"), "{allowed}");
 }
 
 #[test]
@@ -350,17 +358,17 @@ fn a_renewal_claims_by_token_or_owner_never_both() {
 
 #[test]
 fn what_a_client_writes_is_what_the_server_reads() {
-    let acquire = AcquireBody {
-        name: "a".into(),
+    let acquire = AcquireRequest {
+        name: Some("a".into()),
         ttl_ms: Some(500),
         request_id: Some(Secret::from("0123456789abcdef")),
         metadata: Some([("k".to_owned(), "v".to_owned())].into()),
-        ..AcquireBody::default()
+        ..AcquireRequest::default()
     };
     let read = parse_acquire(&serde_json::to_vec(&acquire).unwrap(), 1_000).unwrap();
     assert_eq!((read.ttl.as_ms(), read.owner), (500, None));
     assert_eq!(read.metadata.labels(), [("k", "v")]);
-    let release = ReleaseBody { name: "a".into(), token: Secret::from(TOKEN) };
+    let release = ReleaseRequest::new("a", TOKEN, None);
     assert_eq!(parse_release(&serde_json::to_vec(&release).unwrap()).unwrap().token, Token::parse(TOKEN));
     let renew = RenewBody { name: "a".into(), owner: Some("o".into()), ..RenewBody::default() };
     parse_renew(&serde_json::to_vec(&renew).unwrap(), 1_000).unwrap();
@@ -386,7 +394,7 @@ fn no_body_query_or_header_can_stop_a_node() {
         let text = String::from_utf8_lossy(&body);
         drop((parse_if_match(&text), parse_member_id(&text)));
         if let Ok(query) = GetQuery::parse(&text) {
-            assert_eq!(GetQuery::parse(&query.encode()), Ok(query));
+            assert_eq!(GetQuery::parse(&encoded(&query)), Ok(query));
         }
         if let Err(refusal) = parse_acquire(&body, 60_000) {
             let json = serde_json::to_vec(&refusal).unwrap();

@@ -87,10 +87,12 @@ impl Operation {
                 RenewOutcome::Renewed(_) => Ok(()),
                 RenewOutcome::NotHolder => Err("a lock was lost".to_owned()),
             },
-            Self::Refusal(acquire) => match client.acquire(acquire).await.map_err(text)?.outcome {
-                AcquireOutcome::Held(_) => Ok(()),
-                _ => Err("a lock that was held was given away".to_owned()),
-            },
+            Self::Refusal(acquire) => {
+                match client.acquire_with(acquire, &AcquireTerms::default()).await.map_err(text)?.outcome {
+                    AcquireOutcome::Held(_) => Ok(()),
+                    _ => Err("a lock that was held was given away".to_owned()),
+                }
+            }
         }
     }
 }

@@ -157,7 +157,6 @@ mod calls;
 mod acquire;
 mod admin;
 pub mod blocking;
-mod compat;
 mod guards;
 mod host;
 mod http;
@@ -173,8 +172,6 @@ pub use calls::files::directory_of;
 pub use calls::lock::Lock;
 pub use calls::run_job::{JobError, JobRun};
 pub use calls::watch::{EventKind, Watch, WatchEvent};
-#[doc(hidden)]
-pub use compat::{GetOutcome, MemberChange, MemberTerms};
 pub use guards::guard::Guard;
 pub use host::clock::Moment;
 pub use host::endpoint::{Endpoint, EndpointError};

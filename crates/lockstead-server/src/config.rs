@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lockstead_core::history::HISTORY_BYTES_DEFAULT;
 use lockstead_core::{Limits, Ttl};
 use lockstead_raft::Tls;
 use rustix::process::{Resource, getrlimit};
@@ -51,8 +50,6 @@ pub struct ServerConfig {
     pub data_dir: Option<PathBuf>,
     /// The limits that this node enforces as leader. The server only warns when one is nearly reached.
     pub limits: Limits,
-    /// Has no effect. It stays for the programs that set it.
-    pub history_bytes: u64,
 }
 
 impl Default for ServerConfig {
@@ -74,7 +71,6 @@ impl Default for ServerConfig {
             log_lines: LogLines::default(),
             data_dir: None,
             limits: Limits::default(),
-            history_bytes: HISTORY_BYTES_DEFAULT,
         }
     }
 }
@@ -82,8 +78,8 @@ impl Default for ServerConfig {
 /// How many requests may wait for locks at a time.
 ///
 /// A quarter of the connections is reserved for requests that don't wait, so that waiters can't lock out holders or
-/// operators. Each waiting client counts as two connections, because it uses a second one to check that the node is
-/// alive.
+/// operators. Each waiting client counts as two connections, because it opens a second one if the response to
+/// a poll is late.
 pub(crate) fn waits_max(connections_max: usize) -> usize {
     let connections = within_descriptor_limit(connections_max);
     ((connections - connections.div_ceil(4)) / 2).max(1)

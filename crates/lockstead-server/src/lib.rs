@@ -15,8 +15,7 @@
 //! A node prints the target of each log line, and operators filter by it. So a log line whose file has moved names the
 //! target that it was released with.
 //!
-//! This crate is internal to the `lockstead` program. Its public names stay, but its types may gain fields and
-//! variants.
+//! This crate is internal to the `lockstead` program. Any name in it may change.
 //!
 //! Invariants:
 //! 1. Nothing is awaited between the node's reply to a request and the handover of the response to the connection. So
@@ -47,12 +46,10 @@ mod unsent;
 pub use config::ServerConfig;
 pub use http::serve_while_starting;
 pub use jobs::timetable;
-pub use metrics::LogLines;
-#[doc(hidden)]
-pub use metrics::{memory_warning, memory_warning_with_connections, near_expiry};
+pub use metrics::{LogLines, memory_warning, near_expiry};
 pub use node::{Admin, Locks, Node};
 #[doc(hidden)]
 pub use redis::settle_swap;
-pub use serve::{serve, serve_with_redis, spawn, spawn_with_redis};
+pub use serve::{serve, serve_in_task};
 #[doc(hidden)]
 pub use sim::SimulatedServer;

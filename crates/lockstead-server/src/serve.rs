@@ -26,30 +26,18 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// The least time between two warnings about failed accepts. Clients can cause those by using up the file descriptors.
 const WARN_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Serves the HTTP interface of `node` on `listener` until `shutdown` is cancelled.
+/// Serves the HTTP interface of `node` on `listener` until `shutdown` is cancelled, and Redis clients on `redis_listener`
+/// if there is one. Both share one limit of connections.
 ///
 /// Then it stops accepting, and closes idle connections. Requests in flight may continue for
 /// [`ServerConfig::drain_grace`], and get `outcome_unknown` after that. It returns when every connection has ended, at
 /// most about a second later.
 ///
-/// The listener may be bound to any address. This function does not check whether that is safe.
+/// The listeners may be bound to any address. This function does not check whether that is safe.
 ///
 /// # Errors
-/// The listener can't be used at all, or threads can't be started. A failed accept is no error: it is logged and tried again.
+/// A listener can't be used at all, or threads can't be started. A failed accept is no error: it is logged and tried again.
 pub async fn serve<N: Node>(
-    listener: TcpListener,
-    node: N,
-    config: ServerConfig,
-    shutdown: CancellationToken,
-) -> io::Result<()> {
-    serve_with_redis(listener, None, node, config, shutdown).await
-}
-
-/// As [`serve`], and serves Redis clients on a second listener, if there is one. Both share one limit of connections.
-///
-/// # Errors
-/// As for [`serve`].
-pub async fn serve_with_redis<N: Node>(
     listener: TcpListener,
     redis_listener: Option<TcpListener>,
     node: N,
@@ -90,27 +78,17 @@ pub async fn serve_with_redis<N: Node>(
     Ok(())
 }
 
-/// Runs [`serve`] for a real node in a task.
-pub fn spawn(
-    listener: TcpListener,
-    replica: Arc<Replica>,
-    config: ServerConfig,
-    shutdown: CancellationToken,
-) -> JoinHandle<io::Result<()>> {
-    spawn_with_redis(listener, None, replica, config, shutdown)
-}
-
-/// Runs [`serve_with_redis`] for a real node in a task. It is not generic, so the server is compiled here and not in
+/// Runs [`serve`] for a real node in a task. It is not generic, so the server is compiled here and not in
 /// each caller.
 #[inline(never)]
-pub fn spawn_with_redis(
+pub fn serve_in_task(
     listener: TcpListener,
     redis_listener: Option<TcpListener>,
     replica: Arc<Replica>,
     config: ServerConfig,
     shutdown: CancellationToken,
 ) -> JoinHandle<io::Result<()>> {
-    tokio::spawn(serve_with_redis(listener, redis_listener, replica, config, shutdown))
+    tokio::spawn(serve(listener, redis_listener, replica, config, shutdown))
 }
 
 async fn accept_all(

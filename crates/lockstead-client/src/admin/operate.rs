@@ -7,7 +7,6 @@ use lockstead_api::{
     BREAK_PATH, BreakAnswer, BreakBody, CHECK_PATH, CheckAnswer, LIST_PATH, LISTED_MAX, LockPage, TOP_PATH, TopAnswer,
     WAITING_PATH, WaitingAnswer,
 };
-use serde::de::DeserializeOwned;
 
 use crate::calls::client::Client;
 use crate::tries::json::{not_holder, plan, post, read, refused};
@@ -22,7 +21,7 @@ impl Client {
     /// # Errors
     /// [`CallError`], never an unknown outcome.
     pub async fn lock_page(&self, prefix: &str, after: &str) -> Result<Reply<LockPage>, CallError> {
-        self.page(prefix, after).await
+        self.lock_page_with(prefix, after, &[], Freshness::Linearizable).await
     }
 
     /// As [`Client::lock_page`], with only the holders that have all these `labels`, at most 8. A page may be empty although
@@ -43,10 +42,6 @@ impl Client {
         query.extend(labels.iter().map(|label| ("label", label.as_str())));
         query.extend((freshness == Freshness::Stale).then_some(("consistency", "stale")));
         self.nodes.ask(LIST_PATH, &query).await
-    }
-
-    pub(crate) async fn page<T: DeserializeOwned>(&self, prefix: &str, after: &str) -> Result<Reply<T>, CallError> {
-        self.nodes.ask(LIST_PATH, &[("prefix", prefix), ("after", after), ("limit", &LISTED_MAX.to_string())]).await
     }
 
     /// Which locks are waited for, and for how long.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lockstead_api::{AcquireBody, Secret};
+use lockstead_api::{AcquireRequest, Secret};
 
 /// The longest wait of one request. Only its answer shows that its connection is still alive.
 pub(crate) const POLL_MAX: Duration = Duration::from_secs(5);
@@ -113,18 +113,18 @@ pub(crate) struct NextWait {
 
 impl Acquire {
     /// The body of a try that begins after `waited`, and waits for `wait` at the node.
-    pub(crate) fn body(&self, request_id: &str, wait: Duration, waited: Duration) -> AcquireBody {
-        AcquireBody {
-            name: self.name.clone(),
-            ttl_ms: self.ttl.map(whole_ms),
-            wait_ms: Some(unsigned_ms(wait)),
-            owner: self.owner.clone(),
-            request_id: Some(request_id.into()),
-            queued_ms: Some(unsigned_ms(waited)).filter(|ms| *ms > 0),
-            delay_ms: Some(unsigned_ms(self.delay)).filter(|ms| *ms > 0),
-            metadata: Some(self.metadata.clone()).filter(|labels| !labels.is_empty()),
-            unless_done: self.unless_done,
-        }
+    pub(crate) fn body(&self, request_id: &str, wait: Duration, waited: Duration) -> AcquireRequest {
+        let mut body = AcquireRequest::default();
+        body.name = Some(self.name.clone());
+        body.ttl_ms = self.ttl.map(whole_ms);
+        body.wait_ms = Some(unsigned_ms(wait));
+        body.owner.clone_from(&self.owner);
+        body.request_id = Some(request_id.into());
+        body.queued_ms = Some(unsigned_ms(waited)).filter(|ms| *ms > 0);
+        body.delay_ms = Some(unsigned_ms(self.delay)).filter(|ms| *ms > 0);
+        body.metadata = Some(self.metadata.clone()).filter(|labels| !labels.is_empty());
+        body.unless_done = self.unless_done;
+        body
     }
 }
 

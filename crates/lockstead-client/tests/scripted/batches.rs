@@ -6,7 +6,7 @@ use lockstead_client::{Acquire, AcquireOutcome, Claim, Client, ReleaseOutcome, R
 use serde_json::{Value, json};
 
 use crate::fake::{Asked, FakeNode, Step, error, say, until};
-use crate::{GRANT, HELD, acquire, client};
+use crate::{GRANT, HELD, PLAIN, acquire, client};
 
 pub(crate) const BATCH: &str = "/v1/locks/batch";
 pub(crate) const RELEASED: &str = r#"{"name":"l"}"#;
@@ -44,8 +44,9 @@ async fn in_company<T>(client: &Client, node: &FakeNode, work: impl Future<Outpu
 async fn calls_at_the_same_time_share_a_request_and_each_gets_its_own_answer() {
     let node = FakeNode::start(vec![say(200, &answers(&[(409, HELD), (200, GRANT), (200, RELEASED)]))]).await;
     let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
-    let calls =
-        async { tokio::join!(biased; client.acquire(&request), client.acquire(&request), client.release("l", "0")) };
+    let calls = async {
+        tokio::join!(biased; client.acquire_with(&request, &PLAIN), client.acquire_with(&request, &PLAIN), client.release("l", "0"))
+    };
     let (held, granted, released) = in_company(&client, &node, calls).await;
     assert!(matches!(held.unwrap().outcome, AcquireOutcome::Held(_)));
     assert_eq!(granted.unwrap().body, GRANT);
@@ -65,7 +66,7 @@ async fn batches_keep_their_limits_and_their_kinds_apart() {
         tokio::join!(
             join_all((0..600).map(|_| client.release("l", "0"))),
             join_all(renewals.iter().map(|renewal| client.renew(renewal))),
-            join_all(alone.iter().map(|request| client.acquire(request))),
+            join_all(alone.iter().map(|request| client.acquire_with(request, &PLAIN))),
         )
     };
     let sent = || node.asked().iter().map(|asked| operations(asked).len().max(1)).sum::<usize>();
@@ -113,7 +114,7 @@ async fn an_operation_goes_alone_if_its_answer_has_no_room_or_its_key_is_refused
         let refusal = json!({"error": {"code": code, "message": "m"}}).to_string();
         let node = FakeNode::start(vec![say(200, &answers(&[(409, HELD), (status, &refusal)])), say(409, HELD)]).await;
         let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
-        for reply in in_company(&client, &node, join_all((0..2).map(|_| client.acquire(&request)))).await {
+        for reply in in_company(&client, &node, join_all((0..2).map(|_| client.acquire_with(&request, &PLAIN)))).await {
             assert!(matches!(reply.unwrap().outcome, AcquireOutcome::Held(_)));
         }
         assert_eq!(targets(&node), ["release", "batch", "acquire"]);
@@ -149,7 +150,8 @@ async fn the_acquire_of_a_caller_that_has_left_its_batch_is_cancelled() {
     let node = FakeNode::start(vec![Step::Hang]).await;
     let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
     let calls = async {
-        let (mut leaving, mut staying) = (Box::pin(client.acquire(&request)), Box::pin(client.acquire(&request)));
+        let (mut leaving, mut staying) =
+            (Box::pin(client.acquire_with(&request, &PLAIN)), Box::pin(client.acquire_with(&request, &PLAIN)));
         assert!(poll!(&mut leaving).is_pending() && poll!(&mut staying).is_pending());
         until(|| targets(&node).len() == 2).await;
         drop(leaving);

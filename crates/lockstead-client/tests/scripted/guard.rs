@@ -88,9 +88,9 @@ async fn work_is_stopped_when_the_lock_is_lost_and_not_begun_without_it() {
     let node =
         FakeNode::start(vec![say(409, HELD), say(200, GRANT), error(409, "not_holder"), say(200, RELEASED)]).await;
     let client = client(&[&node.endpoint]);
-    let refused = client.with_lock("l", |_| async { panic!("it has begun") }).await;
+    let refused = client.lock("l").run(|_| async { panic!("it has begun") }).await;
     assert!(matches!(refused, Err(RunError::NotAcquired(AcquireError::Held(held))) if held.queue_len == 3));
-    let lost = client.with_lock("l", |_| std::future::pending::<()>()).await;
+    let lost = client.lock("l").run(|_| std::future::pending::<()>()).await;
     assert_eq!(lost, Err(RunError::Lost));
 }
 
@@ -178,7 +178,7 @@ async fn a_dropped_acquire_without_an_owner_is_cancelled() {
         let lock = client(&[&node.endpoint]).lock("l");
         match kind {
             "acquire" => drop_when_sent(&node, lock.acquire()).await,
-            "acquire_unless" => drop_when_sent(&node, lock.acquire_unless(std::future::pending())).await,
+            "acquire_unless" => drop_when_sent(&node, lock.acquire_explained_unless(std::future::pending())).await,
             _ => drop_when_sent(&node, lock.try_acquire()).await,
         }
         until(|| !node.cancels().is_empty()).await;

@@ -12,7 +12,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::batches::{BATCH, RELEASED, answers, operations, renewal};
 use crate::fake::{Asked, FakeNode, Step, error, error_after, say, until};
-use crate::{GRANT, HELD, acquire, client_with};
+use crate::{GRANT, HELD, PLAIN, acquire, client_with};
 
 const FIRST_LIMIT: usize = 64;
 /// Eight, and the scout.
@@ -65,7 +65,7 @@ fn numbered(number: usize) -> Acquire {
 fn burst(client: &Client, requests: impl Iterator<Item = Acquire>) -> JoinSet<Result<bool, CallError>> {
     let call = |request| {
         let client = client.clone();
-        async move { Ok(matches!(client.acquire(&request).await?.outcome, AcquireOutcome::Granted(_))) }
+        async move { Ok(matches!(client.acquire_with(&request, &PLAIN).await?.outcome, AcquireOutcome::Granted(_))) }
     };
     requests.map(call).collect()
 }
@@ -94,7 +94,9 @@ async fn a_caller_that_is_turned_away_learns_that_nothing_was_sent_and_why() {
     let _endless =
         burst(&client, (0..2 * FIRST_LIMIT).map(|number| Acquire { wait: Wait::Forever, ..numbered(number) }));
     until(|| bodies(&node, "acquire").len() > 2 * FIRST_LIMIT && names_asked_for(&node).len() >= FIRST_LIMIT).await;
-    let Err(CallError::NoQuorum { last }) = client.acquire(&acquire(Wait::No)).await else { panic!("another result") };
+    let Err(CallError::NoQuorum { last }) = client.acquire_with(&acquire(Wait::No), &PLAIN).await else {
+        panic!("another result")
+    };
     assert!(last.contains("nothing was sent") && last.contains("no_leader"), "{last}");
     assert!(!names_asked_for(&node).contains(r#""l""#));
 }
@@ -206,7 +208,7 @@ async fn a_runtime_that_is_blocked_or_gone_holds_up_no_other() {
         runtime
     });
     let blocked = blocked.await.unwrap();
-    let while_blocked = client.acquire(&acquire(Wait::No)).await;
+    let while_blocked = client.acquire_with(&acquire(Wait::No), &PLAIN).await;
     spawn_blocking(move || drop(blocked)).await.unwrap();
     assert_eq!(while_blocked.unwrap().body, GRANT);
     all_are_granted(burst(&client, (0..100).map(|_| acquire(Wait::No)))).await;
@@ -217,13 +219,13 @@ async fn only_acquires_leave_an_overloaded_node_alone_and_go_on_at_the_next() {
     let refusal = json!({"error": {"code": "overloaded", "message": "m", "retry_after_ms": 6_000}}).to_string();
     let overloaded = FakeNode::start(vec![say(503, &refusal), say(503, &refusal), say(200, RELEASED)]).await;
     let client = client_with(&[&overloaded.endpoint], Duration::from_secs(5));
-    assert!(matches!(client.acquire(&acquire(Wait::No)).await, Err(CallError::NoQuorum { .. })));
+    assert!(matches!(client.acquire_with(&acquire(Wait::No), &PLAIN).await, Err(CallError::NoQuorum { .. })));
     assert_eq!(overloaded.asked().len(), 1);
     client.release("l", "0").await.unwrap();
 
     let overloaded = FakeNode::start(vec![say(503, &refusal)]).await;
     let next = FakeNode::start(vec![error(503, "no_leader"), error(503, "no_leader"), say(200, GRANT)]).await;
     let client = client_with(&[&overloaded.endpoint, &next.endpoint], Duration::from_secs(5));
-    assert_eq!(client.acquire(&acquire(Wait::No)).await.unwrap().body, GRANT);
+    assert_eq!(client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap().body, GRANT);
     assert_eq!(overloaded.asked().len(), 1);
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use lockstead_client::{AcquireOutcome, CallError, Client, Freshness, ReleaseOutcome, Wait};
 
 use crate::fake::{FakeNode, Step, error, say, until};
-use crate::{GRANT, HELD, acquire, client, client_with};
+use crate::{GRANT, HELD, PLAIN, acquire, client, client_with};
 
 const SLOW: Duration = Duration::from_millis(1_300);
 
@@ -34,8 +34,8 @@ async fn what_is_not_a_whole_answer_of_a_node_is_retried_and_may_have_taken_effe
         let node =
             FakeNode::start(vec![say(409, HELD), first, say(200, GRANT), second, error(409, "not_holder")]).await;
         let client = client(&[&node.endpoint]);
-        client.acquire(&acquire(Wait::No)).await.unwrap();
-        client.acquire(&acquire(Wait::No)).await.unwrap();
+        client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
+        client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
         assert_eq!(node.asked()[1].body["request_id"], node.asked()[2].body["request_id"], "{at}");
         assert_eq!(client.release("l", "t").await.unwrap().outcome, ReleaseOutcome::Released, "{at}");
     }
@@ -45,19 +45,19 @@ async fn what_is_not_a_whole_answer_of_a_node_is_retried_and_may_have_taken_effe
 async fn strangers_end_a_long_wait_only_if_no_node_has_ever_answered() {
     let timeout = Duration::from_millis(100);
     let web = FakeNode::start_stranger(404, "<html>\x1b").await;
-    let error = client_with(&[&web.endpoint], timeout).acquire(&acquire(Wait::Forever)).await.unwrap_err();
+    let error = client_with(&[&web.endpoint], timeout).acquire_with(&acquire(Wait::Forever), &PLAIN).await.unwrap_err();
     assert!(matches!(&error, CallError::NotUnderstood { why, .. } if why.ends_with("<html>")), "{error}");
 
     let steps = (0..6).map(|_| stranger(404, "<html>")).chain([say(200, GRANT)]);
     let node = FakeNode::start(steps.collect()).await;
-    client_with(&[&node.endpoint], timeout).acquire(&acquire(Wait::Forever)).await.unwrap();
+    client_with(&[&node.endpoint], timeout).acquire_with(&acquire(Wait::Forever), &PLAIN).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_silent_request_is_repeated_at_the_only_endpoint() {
     let node = FakeNode::start(vec![Step::Hang, say(200, GRANT)]).await;
     // The first try alone would use up this time.
-    client_with(&[&node.endpoint], Duration::from_secs(5)).acquire(&acquire(Wait::No)).await.unwrap();
+    client_with(&[&node.endpoint], Duration::from_secs(5)).acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
     node.until_given_up(1).await;
 }
 
@@ -66,7 +66,8 @@ async fn a_slow_link_is_no_dead_node() {
     let check = async |wait, status, body| {
         let node = FakeNode::start((0..20).map(|_| say(status, body)).collect()).await;
         node.slow_down(SLOW);
-        let reply = client_with(&[&node.endpoint], Duration::from_mins(1)).acquire(&acquire(wait)).await.unwrap();
+        let reply =
+            client_with(&[&node.endpoint], Duration::from_mins(1)).acquire_with(&acquire(wait), &PLAIN).await.unwrap();
         assert!(node.asked().len() <= 9, "{}", node.asked().len());
         matches!(reply.outcome, AcquireOutcome::Granted(_))
     };
@@ -100,7 +101,7 @@ async fn a_leader_that_was_not_given_is_asked_once_it_has_shown_its_cluster() {
     let leader = FakeNode::start(vec![say(200, GRANT)]).await;
     let (_node, client) = naming(&leader).await;
     while leader.asked().is_empty() {
-        client.acquire(&acquire(Wait::No)).await.unwrap();
+        client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
     }
     assert!(leader.asked_who() >= 1);
 }
@@ -112,7 +113,7 @@ async fn no_request_goes_to_a_leaders_address_that_leads_to_something_else() {
         let (_node, client) = naming(&leader).await;
         let mut calls_after_check = 0;
         while calls_after_check < 5 {
-            client.acquire(&acquire(Wait::No)).await.unwrap();
+            client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
             calls_after_check += leader.asked_who() + leader.asked().len();
         }
         assert!(leader.asked().is_empty());
@@ -126,6 +127,6 @@ async fn a_path_prefix_goes_before_every_path() {
     }
     let node = FakeNode::start(vec![error(404, "not_held")]).await;
     let client = Client::connect(&format!(" HTTP://{}/locks/ ,", node.endpoint.authority())).unwrap();
-    client.get("l", Freshness::Stale).await.unwrap();
+    client.lock_state("l", Freshness::Stale).await.unwrap();
     assert_eq!(node.asked()[0].target, "/locks/v1/locks/get?name=l&consistency=stale");
 }

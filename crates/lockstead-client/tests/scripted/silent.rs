@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use lockstead_client::{
-    Acquire, AcquireOutcome, CallError, Claim, Freshness, GetOutcome, ReleaseOutcome, Renew, RenewOutcome, Wait,
+    Acquire, AcquireOutcome, CallError, Claim, Freshness, ReleaseOutcome, Renew, RenewOutcome, Wait,
 };
 use tokio::time::Instant;
 
 use crate::fake::{FakeNode, Step, error, error_after, error_body, nobody, say, until};
-use crate::{GRANT, HELD, acquire, client, client_with, promotion};
+use crate::{GRANT, HELD, PLAIN, acquire, client, client_with, promotion};
 
 /// A call that does not wait for the end of the silence, 6 s. It waits for 1 s of it.
 const NOT_HEARD_OUT: Duration = Duration::from_secs(4);
@@ -22,7 +22,7 @@ async fn after_a_second_of_silence_the_next_node_is_asked_too_and_its_answer_cou
         async {
             let (silent, node) = pair(error(404, "not_held")).await;
             let client = client(&[&silent.endpoint, &node.endpoint]);
-            let got = client.get("l", Freshness::Linearizable).await.unwrap();
+            let got = client.lock_state("l", Freshness::Linearizable).await.unwrap();
             silent.until_given_up(1).await;
             got.outcome
         },
@@ -38,14 +38,15 @@ async fn after_a_second_of_silence_the_next_node_is_asked_too_and_its_answer_cou
         },
         async {
             let (silent, node) = pair(say(200, GRANT)).await;
-            let granted = client(&[&silent.endpoint, &node.endpoint]).acquire(&acquire(Wait::No)).await.unwrap();
+            let granted =
+                client(&[&silent.endpoint, &node.endpoint]).acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
             assert!(matches!(granted.outcome, AcquireOutcome::Granted(_)), "{granted:?}");
             silent.until_given_up(1).await;
             [silent.asked(), node.asked()].map(|asked| asked[0].body["request_id"].clone())
         },
     );
     assert!(begin.elapsed() < NOT_HEARD_OUT, "{:?}", begin.elapsed());
-    assert_eq!(get, GetOutcome::NotHeld);
+    assert_eq!(get, None);
     assert!(renewed);
     assert_eq!(released, ReleaseOutcome::Released, "the silent node may have done it");
     assert_eq!(granted[0], granted[1], "both copies get one grant");
@@ -61,7 +62,7 @@ async fn a_node_that_was_silent_is_not_asked_first_by_the_next_call() {
     let node = FakeNode::start(vec![say(409, HELD), say(409, HELD), say(409, HELD)]).await;
     let client = client(&[&silent.endpoint, &node.endpoint]);
     for _ in 0..2 {
-        client.acquire(&acquire(Wait::No)).await.unwrap();
+        client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
     }
     assert_eq!(silent.asked().len(), 1);
 }
@@ -70,7 +71,7 @@ async fn a_node_that_was_silent_is_not_asked_first_by_the_next_call() {
 async fn a_lock_that_a_closed_copy_may_have_got_is_cancelled() {
     let silent = FakeNode::start_hanging().await;
     let node = FakeNode::start(vec![say(409, HELD)]).await;
-    let reply = client(&[&silent.endpoint, &node.endpoint]).acquire(&acquire(Wait::No)).await.unwrap();
+    let reply = client(&[&silent.endpoint, &node.endpoint]).acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
     assert!(matches!(reply.outcome, AcquireOutcome::Held(_)), "{reply:?}");
     until(|| !node.cancels().is_empty()).await;
     assert_eq!(node.cancels()[0]["request_id"], silent.asked()[0].body["request_id"]);
@@ -81,7 +82,7 @@ async fn a_wait_is_closed_at_a_node_that_stops_answering_and_keeps_its_place_at_
     let frozen = FakeNode::start_in("one", vec![Step::Freeze]).await;
     let node = FakeNode::start_in("one", vec![say(200, GRANT)]).await;
     let wait = acquire(Wait::UpTo(Duration::from_secs(1)));
-    client(&[&frozen.endpoint, &node.endpoint]).acquire(&wait).await.unwrap();
+    client(&[&frozen.endpoint, &node.endpoint]).acquire_with(&wait, &PLAIN).await.unwrap();
     frozen.until_given_up(1).await;
     let (before, after) = (&frozen.asked()[0].body, &node.asked()[0].body);
     assert_eq!(before["request_id"], after["request_id"]);
@@ -94,7 +95,7 @@ async fn a_wait_stays_at_a_node_that_answers() {
     let busy = FakeNode::start_in("one", vec![Step::SayAfter(Duration::from_secs(4), 200, GRANT.to_owned())]).await;
     let other = FakeNode::start_in("one", Vec::new()).await;
     let client = client(&[&busy.endpoint, &other.endpoint]);
-    tokio::spawn(async move { client.acquire(&acquire(Wait::Forever)).await }).await.unwrap().unwrap();
+    tokio::spawn(async move { client.acquire_with(&acquire(Wait::Forever), &PLAIN).await }).await.unwrap().unwrap();
     assert_eq!((busy.asked().len(), other.asked().len()), (1, 0));
     assert_eq!(busy.asked_who(), 1, "a poll needs no probes");
 }
@@ -104,9 +105,9 @@ async fn after_a_late_poll_no_idle_connection_is_used() {
     let node = FakeNode::start(vec![say(409, HELD), say(409, HELD), Step::Hang, say(200, GRANT)]).await;
     let (client, request) = (client(&[&node.endpoint]), acquire(Wait::UpTo(Duration::from_millis(50))));
     let alone = Acquire { owner: Some("me".to_owned()), ..acquire(Wait::No) };
-    let (first, second) = tokio::join!(client.acquire(&alone), client.acquire(&alone));
+    let (first, second) = tokio::join!(client.acquire_with(&alone, &PLAIN), client.acquire_with(&alone, &PLAIN));
     assert!(first.is_ok() && second.is_ok());
-    client.acquire(&request).await.unwrap();
+    client.acquire_with(&request, &PLAIN).await.unwrap();
     let connections: Vec<_> = node.asked().iter().map(|asked| asked.connection).collect();
     assert!(!connections[..3].contains(&connections[3]), "{connections:?}");
 }
@@ -116,7 +117,7 @@ async fn with_a_late_poll(script: Vec<Step>) -> Result<AcquireOutcome, CallError
     let node = FakeNode::start(script.into_iter().chain(no_leaders()).collect()).await;
     let client = client_with(&[&node.endpoint], Duration::from_secs(4));
     let request = acquire(Wait::UpTo(Duration::from_millis(500)));
-    let (reply, ()) = tokio::join!(client.acquire(&request), async {
+    let (reply, ()) = tokio::join!(client.acquire_with(&request, &PLAIN), async {
         until(|| node.asked().len() > 1).await;
         node.resume();
     });
@@ -147,7 +148,7 @@ async fn a_copy_that_was_closed_for_an_earlier_answer_leaves_the_outcome_unknown
     let silent = FakeNode::start([Step::Hang].into_iter().chain(no_leaders()).collect()).await;
     let behind = FakeNode::start([error(409, "clock_ahead")].into_iter().chain(no_leaders()).collect()).await;
     let client = client_with(&[&silent.endpoint, &behind.endpoint], Duration::from_secs(3));
-    let asked = client.acquire(&acquire(Wait::No)).await;
+    let asked = client.acquire_with(&acquire(Wait::No), &PLAIN).await;
     assert!(matches!(asked, Err(CallError::OutcomeUnknown { .. })), "{asked:?}");
 }
 
@@ -176,7 +177,7 @@ async fn the_error_says_what_was_wrong_with_each_node() {
     let (silent, dead) = (FakeNode::start_hanging().await, nobody());
     let leaderless = FakeNode::start((0..50).map(|_| error_after(Duration::ZERO, 503, "no_leader")).collect()).await;
     let endpoints = [&silent.endpoint, &dead, &leaderless.endpoint];
-    let asked = client_with(&endpoints, Duration::from_millis(1_500)).get("l", Freshness::Linearizable).await;
+    let asked = client_with(&endpoints, Duration::from_millis(1_500)).lock_state("l", Freshness::Linearizable).await;
     let said = asked.unwrap_err().to_string();
     for (endpoint, why) in endpoints.into_iter().zip(["no answer within", "refused", "no_leader"]) {
         let of_node = said.split("http://").find(|part| part.starts_with(endpoint.authority()));

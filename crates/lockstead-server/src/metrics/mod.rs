@@ -36,7 +36,7 @@ pub(crate) use self::outlook::Warning;
 pub use self::outlook::near_expiry;
 use self::process::ProcessMetrics;
 use self::requests::RequestMetrics;
-pub use self::sizing::{memory_warning, memory_warning_with_connections};
+pub use self::sizing::memory_warning;
 use crate::config::{ServerConfig, within_descriptor_limit};
 use crate::jobs::overdue::Overdue;
 use crate::node::Node;

@@ -34,16 +34,12 @@ const ALLOCATOR_VARIABLE: &str = "MALLOC_MMAP_THRESHOLD_";
 
 /// Says so if a node that reaches these limits may not fit the memory limit of this process, and what to do about it.
 /// It counts the worker threads of the runtime on which it is called.
-#[must_use]
-pub fn memory_warning(limits: &Limits, history_bytes: u64) -> Option<String> {
-    memory_warning_with_connections(limits, history_bytes, CONNECTIONS_MAX_DEFAULT)
-}
-
-/// As [`memory_warning`], and it also counts the connections above the default of
+///
+/// It also counts the connections above the default of
 /// [`ServerConfig::connections_max`](crate::ServerConfig::connections_max). Those below it don't count, because few nodes
 /// come near the default.
 #[must_use]
-pub fn memory_warning_with_connections(limits: &Limits, history_bytes: u64, connections_max: usize) -> Option<String> {
+pub fn memory_warning(limits: &Limits, history_bytes: u64, connections_max: usize) -> Option<String> {
     let size = Size { locks: limits.locks_max, bytes: limits.bytes_max };
     let workers = Handle::try_current().map_or(1, |runtime| runtime.metrics().num_workers() as u64);
     let further_connections = connections_max.saturating_sub(CONNECTIONS_MAX_DEFAULT) as u64;

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::join_all;
-use lockstead_core::insight::{QueueReport, QueuesAsk};
+use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
 use lockstead_core::{
     Batch, Caller, Extent, Fence, Hold, Keys, LeaseTime, LockKey, LockName, Metadata, Mode, Op, Record, Table, Token,
     Ttl, Via, WallTime,
 };
-use lockstead_raft::SubmitError;
+use lockstead_raft::{Feed, ScriptCall, SubmitError, Undelivered, wall_time};
 use tokio::time::Instant;
 
 use super::budgets::{Budgets, LISTINGS_MAX};
@@ -41,6 +41,24 @@ impl Locks for CountingNode {
         Err(SubmitError::NoLeader)
     }
 
+    async fn submit_undelivered(
+        &self,
+        by: Caller,
+        op: Op,
+        time_left: Duration,
+    ) -> Result<Undelivered<'_>, SubmitError> {
+        self.submit(by, op, time_left).await.map(Undelivered::from)
+    }
+
+    async fn submit_batch(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        join_all(ops.into_iter().map(|op| self.submit_undelivered(by.clone(), op, time_left))).await
+    }
+
     fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         Ok(show(&self.table))
@@ -64,6 +82,36 @@ impl Locks for CountingNode {
 
     async fn queues(&self, _ask: QueuesAsk, _time_left: Duration) -> Result<QueueReport, SubmitError> {
         Err(SubmitError::NoLeader)
+    }
+
+    fn with_feed<T>(&self, show: impl FnOnce(&Table, &mut Feed) -> T) -> Result<T, SubmitError> {
+        self.read_now(|table| show(table, &mut lockstead_raft::sim::empty_feed()))
+    }
+
+    async fn catch_up(&self, _age_max: Duration, time_left: Duration) -> Result<(), SubmitError> {
+        self.read(|_| (), time_left).await
+    }
+
+    fn cluster_time(&self) -> WallTime {
+        wall_time()
+    }
+
+    async fn learn_cluster_time(&self) {}
+
+    fn has_lost_leader(&self) -> bool {
+        false
+    }
+
+    async fn top(&self, _ask: TopAsk, _time_left: Duration) -> Result<Top, SubmitError> {
+        Err(SubmitError::NoLeader)
+    }
+
+    fn count_refusal(&self, _lock: &LockKey) {}
+
+    fn offer_scripts(&self, _cache: impl Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync + 'static) {}
+
+    async fn call_script_caches(&self, _call: ScriptCall) -> Option<Vec<u8>> {
+        None
     }
 }
 

@@ -1,17 +1,23 @@
 //! A node that answers by a script.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::RecvTimeoutError;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use lockstead_api::{ClusterAnswer, MemberAnswer, MemberError, MemberRequest, SnapshotAnswer};
-use lockstead_core::insight::{QueueReport, QueuesAsk};
-use lockstead_core::{
-    Caller, ClusterId, Fence, Grant, HolderView, Keys, Metadata, Mode, Op, Outcome, OwnerName, Table, TermsView, Token,
-    Ttl, WallTime,
+use futures::future::join_all;
+use lockstead_api::{
+    ClusterAnswer, FinishUpgradeAnswer, MemberAnswer, MemberError, MemberRequest, MemberVitals, SnapshotAnswer,
+    UpgradeAnswer,
 };
-use lockstead_raft::{LeaderView, LeaderWork, NotReady, Reply, SnapshotError, SubmitError};
+use lockstead_core::insight::{QueueReport, QueuesAsk, Top, TopAsk};
+use lockstead_core::{
+    Caller, ClusterId, Fence, Grant, HolderView, Keys, Level, LockKey, Metadata, Mode, Op, Outcome, OwnerName, Table,
+    TermsView, Token, Ttl, WallTime,
+};
+use lockstead_raft::{
+    Feed, LeaderView, LeaderWork, NotReady, Reply, ScriptCall, SnapshotError, SubmitError, Undelivered, wall_time,
+};
 use lockstead_server::{Admin, Locks};
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
@@ -102,6 +108,24 @@ impl Locks for FakeNode {
         result
     }
 
+    async fn submit_undelivered(
+        &self,
+        by: Caller,
+        op: Op,
+        time_left: Duration,
+    ) -> Result<Undelivered<'_>, SubmitError> {
+        self.submit(by, op, time_left).await.map(Undelivered::from)
+    }
+
+    async fn submit_batch(
+        &self,
+        by: Caller,
+        ops: Vec<Op>,
+        time_left: Duration,
+    ) -> Vec<Result<Undelivered<'_>, SubmitError>> {
+        join_all(ops.into_iter().map(|op| self.submit_undelivered(by.clone(), op, time_left))).await
+    }
+
     fn read_now<T>(&self, show: impl FnOnce(&Table) -> T) -> Result<T, SubmitError> {
         self.known.lock().unwrap().table.as_ref().map(show).map_err(Clone::clone)
     }
@@ -130,6 +154,36 @@ impl Locks for FakeNode {
         waits.shown.truncate(ask.shown_max);
         Ok(waits)
     }
+
+    fn with_feed<T>(&self, show: impl FnOnce(&Table, &mut Feed) -> T) -> Result<T, SubmitError> {
+        self.read_now(|table| show(table, &mut lockstead_raft::sim::empty_feed()))
+    }
+
+    async fn catch_up(&self, _age_max: Duration, time_left: Duration) -> Result<(), SubmitError> {
+        self.read(|_| (), time_left).await
+    }
+
+    fn cluster_time(&self) -> WallTime {
+        wall_time()
+    }
+
+    async fn learn_cluster_time(&self) {}
+
+    fn has_lost_leader(&self) -> bool {
+        false
+    }
+
+    async fn top(&self, _ask: TopAsk, _time_left: Duration) -> Result<Top, SubmitError> {
+        Err(SubmitError::NoLeader)
+    }
+
+    fn count_refusal(&self, _lock: &LockKey) {}
+
+    fn offer_scripts(&self, _cache: impl Fn(ScriptCall) -> Option<Vec<u8>> + Send + Sync + 'static) {}
+
+    async fn call_script_caches(&self, _call: ScriptCall) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 impl Admin for FakeNode {
@@ -151,6 +205,32 @@ impl Admin for FakeNode {
     fn back_up(&self) -> Result<Vec<u8>, SubmitError> {
         self.known.lock().unwrap().backup.clone()
     }
+
+    async fn upgrade_status(&self) -> UpgradeAnswer {
+        UpgradeAnswer::new(Level::NEWEST, Vec::new())
+    }
+
+    async fn finish_upgrade(&self) -> Result<FinishUpgradeAnswer, MemberError> {
+        Ok(FinishUpgradeAnswer::new(Level::NEWEST, Level::NEWEST))
+    }
+
+    fn is_bootstrapping(&self) -> bool {
+        false
+    }
+
+    fn vitals(&self, _view: &ClusterAnswer) -> Vec<MemberVitals> {
+        Vec::new()
+    }
+
+    fn successors(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn other_clusters(&self) -> BTreeMap<String, ClusterId> {
+        BTreeMap::new()
+    }
+
+    async fn update_prefix_gauges(&self, _time_left: Duration) {}
 
     fn leader_work(&self) -> LeaderWork {
         self.known.lock().unwrap().work

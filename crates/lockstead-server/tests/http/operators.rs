@@ -1,6 +1,6 @@
 //! What operators ask about locks: list, check, waiting, break.
 
-use lockstead_api::ListAnswer;
+use lockstead_api::LockPage;
 use lockstead_core::insight::{QueueReport, QueueSummary};
 use lockstead_core::{
     Batch, BreakReason, Broken, Cooldown, Extent, Fence, Hold, LeaseTime, LockKey, LockName, Metadata, Mode, Op,
@@ -80,7 +80,7 @@ async fn a_page_of_large_locks_ends_early_and_says_where_to_go_on() {
     table.apply(1, 1, Batch { term: 1, time: LeaseTime(0), records });
     let server = Server::start(vec![]).await;
     server.node.known.lock().unwrap().table = Ok(table);
-    let page: ListAnswer = serde_json::from_str(&server.get("/v1/locks/list?limit=1000").await.body).unwrap();
+    let page: LockPage = serde_json::from_str(&server.get("/v1/locks/list?limit=1000").await.body).unwrap();
     assert!((200..300).contains(&page.locks.len()), "{}", page.locks.len());
     assert_eq!(page.next, Some(name(page.locks.len())));
 }

@@ -71,6 +71,6 @@ async fn what_would_change_something_is_not_begun_for_a_client_that_has_left() {
     let mut client = server.connect().await;
     client.send(&release("there")).await;
     assert_eq!(client.answer().await.status, 200);
-    assert_eq!(server.submitted().await.0.acquired_lock().unwrap().name(), "there");
+    assert_eq!(server.submitted().await.0.locks().next().unwrap().name(), "there");
     assert!(server.events.try_recv().is_err());
 }

@@ -31,7 +31,7 @@ impl Server {
         let address = listener.local_addr().unwrap();
         let (node, events) = FakeNode::new(scripts);
         let shutdown = CancellationToken::new();
-        let serving = tokio::spawn(serve(listener, node.clone(), config, shutdown.clone()));
+        let serving = tokio::spawn(serve(listener, None, node.clone(), config, shutdown.clone()));
         Self { node, events, shutdown, serving, address }
     }
 
