@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use lockstead_bench::{Measured, Operation};
 use lockstead_client::api::Secret;
-use lockstead_client::{Acquire, AcquireTerms, Claim, Client, Freshness, Granted, Renew, Wait};
+use lockstead_client::{Acquire, AcquireTerms, Claim, Client, Freshness, Renew, Wait};
 use serde_json::json;
 use tokio::task::spawn_blocking;
 
@@ -89,8 +89,8 @@ pub(crate) fn run(args: &BenchArgs) -> Result<Exit, Failure> {
 async fn take(client: &Client, acquire: &Acquire, terms: &AcquireTerms) -> Result<Secret, String> {
     let reply = client.acquire_with(acquire, terms).await.map_err(|error| error.to_string())?;
     reply
-        .granted(acquire)
-        .map(Granted::token)
+        .outcome
+        .map(|granted| granted.token())
         .map_err(|refused| refused_line(&acquire.name, &TermsArgs::default(), &refused))
 }
 

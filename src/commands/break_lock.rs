@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use lockstead_client::api::{BreakBody, BrokenHold, LockMode};
+use lockstead_client::api::{BreakBody, LockMode};
 use lockstead_client::{BreakOutcome, Client, Freshness, Reply};
 use lockstead_core::units::in_words;
 use tokio::time::timeout;
@@ -58,10 +58,9 @@ pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
         let name = quoted(&request.name);
         let (message, exit) = match &reply.outcome {
             BreakOutcome::Broken(broken) => {
-                let names = serde_json::from_slice(&reply.body).map_or_default(|hold: BrokenHold| hold.names);
                 let is_shared = has_other_sharers(&client, &request).await;
                 let line = if is_shared { broken_share_line } else { broken_line };
-                (line(&request, &sharing::together_with(&request.name, &names), broken.free_in_ms), Exit::Done)
+                (line(&request, &sharing::together_with(&request.name, &broken.names), broken.free_in_ms), Exit::Done)
             }
             BreakOutcome::Over => {
                 (format!("{name} is not held with fence {fence}: perhaps this command has freed it"), Exit::Done)
@@ -83,7 +82,12 @@ pub(crate) fn run(args: BreakArgs) -> Result<Exit, Failure> {
 async fn has_other_sharers(client: &Client, broken: &BreakBody) -> bool {
     let state = timeout(LOOK_UP_TIME_MAX, client.lock_state(&broken.name, Freshness::Linearizable)).await;
     let Ok(Ok(Reply { outcome: Some(state), .. })) = state else { return false };
-    state.held.into_bodies().iter().any(|holder| holder.mode == LockMode::Shared && holder.fence.0 != broken.fence)
+    state
+        .held
+        .holders
+        .iter()
+        .map(|holder| &holder.body)
+        .any(|holder| holder.mode == LockMode::Shared && holder.fence.0 != broken.fence)
 }
 
 fn broken_line(broken: &BreakBody, together_with: &str, free_in_ms: u64) -> String {

@@ -53,7 +53,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<Exit, Failure> {
             }
         };
         if *json {
-            print_json(&CheckAnswer { current }).await?;
+            print_json(&CheckAnswer::new(current)).await?;
         } else if !current {
             say(&format!("{} is not held with fence {fence}", quoted(name)));
         } else if Screen::of_stdout().is_some() {

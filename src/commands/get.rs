@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn a_lock_is_described_in_lines() {
-        let answer = r#"{"name":"l","holders":[{"fence":6,"owner":null,"mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":1500,"metadata":{"k":"v"}}],"waiters":[{"owner":"w","waiting_ms":20,"metadata":{"host":"h"}}]}"#;
+        let answer = r#"{"name":"l","holders":[{"fence":6,"owner":null,"mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":1500,"metadata":{"k":"v"},"done":false,"names":["l"],"permits":1,"limit":1}],"holder_count":1,"permits_taken":1,"waiters":[{"owner":"w","waiting_ms":20,"metadata":{"host":"h"},"mode":"exclusive","names":["l"],"permits":1,"limit":1}]}"#;
         let expected = "\"l\"\n  held by an unnamed client (k=\"v\") since 2026-01-02T03:04:05.006Z, fence 6, exclusive, for 1s 500ms more\n  waiting 1: \"w\" on h for 20ms";
         assert_eq!(description(&serde_json::from_str(answer).unwrap(), answer.as_bytes()), expected);
     }

@@ -101,7 +101,7 @@ async fn times_left(Owner { name, lock, client }: Owner<'_>) -> Result<TimesLeft
         return Ok(TimesLeft::new());
     };
     let holders: Vec<HolderBody> = if state.held.holders.len() as u64 == state.held.holder_count {
-        state.held.into_bodies()
+        state.held.holders.into_iter().map(|holder| holder.body).collect()
     } else {
         // A lookup shows only the oldest holders. A watch begins with up to 10,000, once its node has caught up.
         client.watch(lock).next().await?.holds.into_iter().map(|hold| hold.holder.body).collect()

@@ -60,10 +60,7 @@ async fn finish(api: &ApiArgs) -> Result<Exit, Failure> {
 
 async fn ask<T>(api: &ApiArgs, call: impl AsyncFn(&Client) -> Result<T, CallError>) -> Result<T, Failure> {
     call(&client(&api.nodes)?).await.map_err(|error| {
-        let is_busy = matches!(
-            &error,
-            CallError::BadRequest(it) if matches!(it.code(), ErrorCode::NodeUnreachable | ErrorCode::ChangeInProgress)
-        );
+        let is_busy = matches!(error.code(), Some(ErrorCode::NodeUnreachable | ErrorCode::ChangeInProgress));
         let error = print_refusal(error, api);
         if is_busy { Failure::new(Exit::Busy, error) } else { error.into() }
     })

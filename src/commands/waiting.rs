@@ -1,11 +1,12 @@
 //! `lockstead waiting`: the locks that have waiters, and who blocks whom.
 
 use clap::Args;
+use lockstead_client::api::{WaitedForBody, WaitingAnswer};
 use lockstead_core::units::in_words;
 
 use crate::holders::chains::{self, Account};
 use crate::holders::notes::pause_line;
-use crate::holders::queues::{Queue, Queues};
+use crate::holders::queues::{count_in_words, is_urgent, tone};
 use crate::options::{ApiArgs, client, say_filtered};
 use crate::output::{Cell, Column, Exit, Failure, Reader, Screen, Tone, counted, escaped, listing, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
@@ -30,21 +31,21 @@ pub(crate) struct WaitingArgs {
 pub(crate) fn run(args: &WaitingArgs) -> Result<Exit, Failure> {
     block_on(async {
         let reply = ask(&args.api, client(&args.api.nodes)?.waiting()).await?;
-        let queues = Queues::of(&reply);
+        let queues = &reply.outcome;
         if queues.filtered {
             say_filtered();
         }
         match Screen::of_stdout() {
             _ if args.api.json => print(&reply.body).await?,
             _ if queues.waiting == 0 => print(b"nobody waits").await?,
-            Some(screen) => print(for_a_terminal(screen, &queues).as_bytes()).await?,
-            None => print_for_a_pipe(&queues).await?,
+            Some(screen) => print(for_a_terminal(screen, queues).as_bytes()).await?,
+            None => print_for_a_pipe(queues).await?,
         }
         Ok(Exit::Done)
     })
 }
 
-async fn print_for_a_pipe(queues: &Queues) -> Result<(), Failure> {
+async fn print_for_a_pipe(queues: &WaitingAnswer) -> Result<(), Failure> {
     let (cycles, chains, rest) = accounts(queues);
     cycles.iter().for_each(Account::say);
     print(for_a_pipe(queues).as_bytes()).await?;
@@ -53,7 +54,7 @@ async fn print_for_a_pipe(queues: &Queues) -> Result<(), Failure> {
     if let Some(rest) = rest {
         say(&rest);
     }
-    match queues.locks.iter().filter(|lock| !lock.is_urgent()).count() {
+    match queues.locks.iter().filter(|lock| !is_urgent(lock)).count() {
         0 => {}
         1 => say("the last lock has only standbys"),
         count => say(&format!("the last {count} locks have only standbys")),
@@ -62,10 +63,11 @@ async fn print_for_a_pipe(queues: &Queues) -> Result<(), Failure> {
 }
 
 /// The cycles, the chains that say more than the table does, and a line about those that are left out.
-fn accounts(queues: &Queues) -> (Vec<Account>, Vec<Account>, Option<String>) {
+fn accounts(queues: &WaitingAnswer) -> (Vec<Account>, Vec<Account>, Option<String>) {
     let cycles = chains::cycles(queues.locks.iter().map(|lock| lock.chain.as_slice()));
-    let goes_on = |lock: &Queue| lock.chain.len() > 1 || lock.chain.iter().any(|link| link.waits_for_paused.is_some());
-    let is_long = |lock: &&Queue| goes_on(lock) && !chains::is_cycle(&lock.chain);
+    let goes_on =
+        |lock: &WaitedForBody| lock.chain.len() > 1 || lock.chain.iter().any(|link| link.waits_for_paused.is_some());
+    let is_long = |lock: &&WaitedForBody| goes_on(lock) && !chains::is_cycle(&lock.chain);
     let long: Vec<_> = queues.locks.iter().filter(is_long).collect();
     let cycle_count = usize::try_from(queues.possible_deadlocks).unwrap_or(0).max(cycles.len());
     let left_out =
@@ -81,23 +83,23 @@ fn accounts(queues: &Queues) -> (Vec<Account>, Vec<Account>, Option<String>) {
 }
 
 /// A line for each of the first locks that are paused.
-fn pauses(queues: &Queues, reader: Reader) -> impl Iterator<Item = String> {
+fn pauses(queues: &WaitingAnswer, reader: Reader) -> impl Iterator<Item = String> {
     let paused = queues.locks.iter().filter_map(|lock| Some((&lock.name, lock.paused.as_ref()?))).take(ACCOUNTS_MAX);
     paused.map(move |(name, pause)| format!("{} was {}", quoted(name), pause_line(pause, reader)))
 }
 
-fn unlisted(queues: &Queues) -> String {
+fn unlisted(queues: &WaitingAnswer) -> String {
     let hidden = queues.locks_waited_for.saturating_sub(queues.locks.len() as u64);
     if hidden > 0 { format!("\nand {hidden} more") } else { String::new() }
 }
 
-fn for_a_pipe(queues: &Queues) -> String {
+fn for_a_pipe(queues: &WaitingAnswer) -> String {
     let headings = ["waiting", "longest", "lock"].map(str::to_owned);
-    let row = |lock: &Queue| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), escaped(&lock.name)];
+    let row = |lock: &WaitedForBody| [lock.waiting.to_string(), in_words(lock.longest_wait_ms), escaped(&lock.name)];
     table(&std::iter::once(headings).chain(queues.locks.iter().map(row)).collect::<Vec<_>>()) + &unlisted(queues)
 }
 
-fn for_a_terminal(screen: Screen, queues: &Queues) -> String {
+fn for_a_terminal(screen: Screen, queues: &WaitingAnswer) -> String {
     let [lock, waiting, longest] = ["lock", "queue", "longest"].map(Column::essential);
     let columns = [lock, waiting, longest, Column::optional("blocked by", 1).shortened_to(20)];
     let table = listing(screen, columns, &queues.locks.iter().map(cells).collect::<Vec<_>>()) + &unlisted(queues);
@@ -115,15 +117,15 @@ fn for_a_terminal(screen: Screen, queues: &Queues) -> String {
     )
 }
 
-fn cells(lock: &Queue) -> [Cell; 4] {
+fn cells(lock: &WaitedForBody) -> [Cell; 4] {
     let blocker = match lock.chain.first() {
         Some(link) if link.possible_deadlock && link.certain => Cell::new(Tone::Trouble, "a cycle"),
         Some(link) if link.possible_deadlock => Cell::new(Tone::Warning, "perhaps a cycle"),
         _ if lock.paused.is_some() => Cell::new(Tone::Warning, "a pause"),
         link => link.map_or_default(chains::blocker_in_short).into(),
     };
-    let longest = Cell::new(lock.tone(), in_words(lock.longest_wait_ms));
-    [Cell::name(&lock.name), lock.count_in_words().into(), longest, blocker]
+    let longest = Cell::new(tone(lock), in_words(lock.longest_wait_ms));
+    [Cell::name(&lock.name), count_in_words(lock).into(), longest, blocker]
 }
 
 #[cfg(test)]
@@ -132,8 +134,9 @@ mod tests {
 
     #[test]
     fn waits_are_a_table_with_the_names_last() {
-        let waiting = r#"{"waiting":20,"locks_waited_for":3,"longest_wait_ms":240000,"locks":[
-            {"name":"jobs/nightly","waiting":19,"longest_wait_ms":240000},{"name":"b","waiting":1,"longest_wait_ms":900}]}"#;
+        let waiting = r#"{"waiting":20,"standbys":0,"locks_waited_for":3,"longest_wait_ms":240000,"possible_deadlocks":0,
+            "locks":[{"name":"jobs/nightly","waiting":19,"longest_wait_ms":240000,"standbys":0,"chain":[]},
+            {"name":"b","waiting":1,"longest_wait_ms":900,"standbys":0,"chain":[]}]}"#;
         let expected = "waiting  longest  lock\n19       4 min    jobs/nightly\n1        900 ms   b\nand 1 more";
         assert_eq!(for_a_pipe(&serde_json::from_str(waiting).unwrap()), expected);
     }
@@ -144,12 +147,14 @@ mod tests {
             serde_json::json!({
                 "name": name, "waiting_ms": 6_000, "fence": fence, "held_ms": 7_000, "owner": null,
                 "metadata": {"host": "h", "pid": fence.to_string(), "program": "p"}, "possible_deadlock": true,
+                "certain": false,
             })
         });
-        let queues = serde_json::json!({"waiting": 4, "locks_waited_for": 3, "possible_deadlocks": 1, "locks": [
-            {"name": "a", "waiting": 1, "longest_wait_ms": 6_000, "chain": [a, b]},
-            {"name": "b", "waiting": 1, "longest_wait_ms": 6_000, "chain": [b, a]},
-            {"name": "leader", "waiting": 2, "standbys": 2, "longest_wait_ms": 60_000},
+        let queues = serde_json::json!({
+            "waiting": 4, "standbys": 2, "locks_waited_for": 3, "longest_wait_ms": 6_000, "possible_deadlocks": 1, "locks": [
+            {"name": "a", "waiting": 1, "standbys": 0, "longest_wait_ms": 6_000, "chain": [a, b]},
+            {"name": "b", "waiting": 1, "standbys": 0, "longest_wait_ms": 6_000, "chain": [b, a]},
+            {"name": "leader", "waiting": 2, "standbys": 2, "longest_wait_ms": 60_000, "chain": []},
         ]});
         let shown = for_a_terminal(Screen { width: 80, has_colour: false }, &serde_json::from_value(queues).unwrap());
         assert!(shown.starts_with("This is a possible deadlock") && shown.matches("possible deadlock").count() == 1);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
-use lockstead_client::api::{HolderBody, LockMode};
+use lockstead_client::api::HolderBody;
 use lockstead_core::Fence;
 use lockstead_flock::{Hold, LockDir, NAME_BYTES_MAX};
 use rustix::io::Errno;
@@ -97,18 +97,8 @@ pub(crate) fn holder_body(hold: &Hold) -> HolderBody {
 }
 
 pub(crate) fn body(hold: &Hold, pid: u32) -> HolderBody {
-    let pid = pid.to_string();
-    HolderBody {
-        fence: Fence(hold.fence),
-        owner: None,
-        key: None,
-        mode: LockMode::Exclusive,
-        acquired_at: hold.metadata.acquired_at.clone(),
-        expires_in_ms: 0,
-        metadata: BTreeMap::from([("pid".to_owned(), pid), ("labels".to_owned(), hold.metadata.owner_id.clone())]),
-        cooldown: None,
-        done: false,
-    }
+    let labels = [("pid".to_owned(), pid.to_string()), ("labels".to_owned(), hold.metadata.owner_id.clone())];
+    HolderBody::of_file_lock(Fence(hold.fence), hold.metadata.acquired_at.clone(), BTreeMap::from(labels))
 }
 
 /// The hold of a lock, if it has one.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lockstead_client::api::Holder;
-use lockstead_client::{InTheWay, NotAcquired};
+use lockstead_client::{AcquireError, InTheWay};
 use lockstead_core::HoldOff;
 
 use super::{labels, notes, sharing};
@@ -11,10 +11,10 @@ use crate::options::TermsArgs;
 use crate::output::{Reader, format_duration, quoted};
 
 /// Why a lock was not granted.
-pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired) -> String {
+pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &AcquireError) -> String {
     let none_is_free = none_is_free(terms);
     match refused {
-        NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, queue_len: 1.., held, .. })
+        AcquireError::Held(lock @ InTheWay { hold_off_ms: 0, queue_len: 1.., held, .. })
             if held.holder_count > 0 && terms.has_room_beside(held) =>
         {
             let (name, summary) = (quoted(&lock.name), sharing::summary(held).unwrap_or_default());
@@ -23,8 +23,8 @@ pub(crate) fn refused_line(name: &str, terms: &TermsArgs, refused: &NotAcquired)
                 lock.queue_len
             )
         }
-        NotAcquired::Held(lock @ InTheWay { hold_off_ms: 0, .. }) => format!("{none_is_free}{}", held_line(lock)),
-        NotAcquired::Held(lock) => held_line(lock),
+        AcquireError::Held(lock @ InTheWay { hold_off_ms: 0, .. }) => format!("{none_is_free}{}", held_line(lock)),
+        AcquireError::Held(lock) => held_line(lock),
         other => format!("{} is refused: {other}", quoted(name)),
     }
 }
@@ -65,40 +65,40 @@ fn holder_line(name: &str, Holder { body, terms, .. }: &Holder) -> String {
 
 #[cfg(test)]
 mod tests {
-    use lockstead_client::{Acquire, AcquireOutcome, Held, Reply};
+    use serde_json::{Value, json};
 
     use super::*;
 
-    fn line(name: &str, held: &Held) -> String {
-        let reply = Reply { outcome: AcquireOutcome::Held(held.clone()), body: Vec::new().into() };
-        refused_line(
-            name,
-            &TermsArgs::default(),
-            &reply.granted(&Acquire { name: name.to_owned(), ..Acquire::default() }).unwrap_err(),
-        )
+    /// The line for a `held` with these holders, which are exclusive.
+    fn line(name: &str, mut holders: Vec<Value>, queue_len: u64, hold_off_ms: u64) -> String {
+        for holder in &mut holders {
+            holder["names"] = json!([name]);
+            holder["permits"] = json!(1);
+            holder["limit"] = json!(1);
+        }
+        let error = json!({
+            "code": "held", "message": "m", "name": name, "queue_len": queue_len, "hold_off_ms": hold_off_ms,
+            "holders": holders, "holder_count": holders.len(), "permits_taken": holders.len(),
+        });
+        let lock = InTheWay::new(name, serde_json::from_value(error).unwrap()).unwrap();
+        refused_line(name, &TermsArgs::default(), &AcquireError::Held(lock))
     }
 
     #[test]
     fn a_refusal_says_who_is_in_the_way() {
-        let holder = r#"{"fence":6,"owner":"o\u001b","mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":1500,"metadata":{}}"#;
-        let held =
-            Held { holders: vec![serde_json::from_str(holder).unwrap()], queue_len: 2, hold_off_ms: 0, is_done: false };
+        let holder = r#"{"fence":6,"owner":"o\u001b","mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":1500,"metadata":{},"done":false}"#;
         assert_eq!(
-            line("l\n", &held),
+            line("l\n", vec![serde_json::from_str(holder).unwrap()], 2, 0),
             r#""l\n" is not free: held by "o\u{1b}" since 2026-01-02T03:04:05.006Z, fence 6; it expires in 1s 500ms unless renewed; 2 waiting"#
         );
         let holder = r#"{"fence":6,"owner":null,"mode":"exclusive","acquired_at":"2026-01-02T03:04:05.006Z","expires_in_ms":71940000,"metadata":{"host":"web-3","program":"backup.sh"},"done":true}"#;
-        let held =
-            Held { holders: vec![serde_json::from_str(holder).unwrap()], queue_len: 0, hold_off_ms: 0, is_done: false };
         assert_eq!(
-            line("l", &held),
+            line("l", vec![serde_json::from_str(holder).unwrap()], 0, 0),
             r#""l" is not free: done by backup.sh on web-3, started at 2026-01-02T03:04:05.006Z; free in 19 h 59 min; 0 waiting"#
         );
-        let held = Held { holders: Vec::new(), queue_len: 1, hold_off_ms: 0, is_done: false };
-        assert_eq!(line("l", &held), r#""l" is not free: others wait for it; 1 waiting"#);
-        let held = Held { hold_off_ms: 86_399_000, ..held };
+        assert_eq!(line("l", Vec::new(), 1, 0), r#""l" is not free: others wait for it; 1 waiting"#);
         assert_eq!(
-            line("l", &held),
+            line("l", Vec::new(), 1, 86_399_000),
             "No locks are granted for another 23 h 59 min: the cluster was restored, and old holders may still be running. \
              If they are all dead, `lockstead status` shows how to end this."
         );

@@ -153,7 +153,12 @@ mod tests {
     use super::*;
 
     fn answer(node_id: u64, peer: String, cluster_id: Option<String>, founder: Option<u64>) -> ClusterAnswer {
-        ClusterAnswer { cluster_id, node_id, peer, founder, ..ClusterAnswer::default() }
+        let mut view = ClusterAnswer::default();
+        view.node_id = node_id;
+        view.peer = peer;
+        view.cluster_id = cluster_id;
+        view.founder = founder;
+        view
     }
 
     fn empty(id: u64, founder: Option<u64>) -> ClusterAnswer {
@@ -191,7 +196,7 @@ mod tests {
         let me = ("b", Ok(empty(2, None)));
         check(&[me.clone(), ("c", Err("refused"))], None, "c, which doesn't answer (refused)");
         check(&[me.clone(), ("also-b", Ok(empty(2, None)))], None, "b and also-b are the same node");
-        let twin = ClusterAnswer { peer: "elsewhere".to_owned(), ..empty(2, None) };
+        let twin = answer(2, "elsewhere".to_owned(), None, None);
         check(&[me.clone(), ("c", Ok(twin))], None, "b and c both have the id 2");
     }
 
@@ -202,7 +207,7 @@ mod tests {
         check(&[a.clone(), ("b", Ok(empty(2, None))), c], None, "Found { founders: 3 }");
         check(&[a.clone(), ("c", Ok(empty(3, None)))], Some(2), "until c has heard from all");
         check(&[a, ("c", Ok(empty(3, Some(3))))], None, "c has --bootstrap too");
-        let twin = ClusterAnswer { peer: "elsewhere".to_owned(), ..empty(2, None) };
+        let twin = answer(2, "elsewhere".to_owned(), None, None);
         check(&[("c", Ok(twin))], None, "this node and c both have the id 2");
     }
 

@@ -4,12 +4,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::acquire::{AcquireRequest, Granted};
+use crate::acquire::AcquireRequest;
 use crate::cancel::CancelRequest;
 use crate::error::{ErrorBody, ErrorCode};
 use crate::jobs::ReleaseRequest;
-use crate::locks::{ReleaseAnswer, RenewAnswer, RenewBody};
-use crate::refusal::Refusal;
+use crate::locks::{AcquireAnswer, ReleaseAnswer, RenewAnswer, RenewBody};
 
 /// The most operations in a batch.
 pub const BATCH_OPERATIONS_MAX: usize = 256;
@@ -28,7 +27,7 @@ pub struct BatchBody {
     pub operations: Vec<Box<RawValue>>,
 }
 
-/// One operation of a [`BatchBody`], with the body of its call still unread. It can't gain a variant for `cancel`.
+/// One operation of a [`BatchBody`], with the body of its call still unread.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Operation<'a> {
@@ -38,6 +37,8 @@ pub enum Operation<'a> {
     Renew(#[serde(borrow)] &'a RawValue),
     /// With a [`ReleaseRequest`].
     Release(#[serde(borrow)] &'a RawValue),
+    /// With a [`CancelRequest`].
+    Cancel(#[serde(borrow)] &'a RawValue),
 }
 
 #[derive(JsonSchema)]
@@ -58,7 +59,9 @@ impl<'a> Operation<'a> {
     /// It is none, as the body of a 400.
     pub fn parse(text: &'a RawValue) -> Result<Self, ErrorBody> {
         let has_object =
-            |(Self::Acquire(body) | Self::Renew(body) | Self::Release(body)): &Self| body.get().starts_with('{');
+            |(Self::Acquire(body) | Self::Renew(body) | Self::Release(body) | Self::Cancel(body)): &Self| {
+                body.get().starts_with('{')
+            };
         let operation = serde_json::from_str(text.get()).ok().filter(has_object);
         operation.ok_or_else(|| ErrorBody::field(ErrorCode::InvalidField, "operations", OPERATIONS))
     }
@@ -91,9 +94,9 @@ pub struct OperationAnswer<'a> {
 #[schemars(inline)]
 #[expect(dead_code, reason = "it only describes a schema")]
 enum DescribedAnswer {
-    Granted(Granted),
+    Granted(AcquireAnswer),
     Renewed(RenewAnswer),
     Released(ReleaseAnswer),
     Cancelled {},
-    Refused(Refusal),
+    Refused(ErrorBody),
 }

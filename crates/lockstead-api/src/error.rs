@@ -5,10 +5,16 @@ use std::fmt;
 use lockstead_core::keys::KEYS_MAX;
 use lockstead_core::{Denied, HeldBy, HoldOff, KeyRefusal, Limited, Target};
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
-use crate::locks::HolderBody;
+use crate::holders::Holders;
+use crate::jobs::{PauseBody, RunBody};
+use crate::locks::rfc3339;
 use crate::members::{MembershipId, ToGo};
+use crate::notes::SequenceBody;
+use crate::watch::PastHold;
 
 const FORGET_JOBS: &str = "Delete unused ones with `lockstead job forget`";
 const RESET_SEQUENCES: &str = "Delete unused ones with `lockstead sequence reset`";
@@ -18,6 +24,7 @@ macro_rules! error_codes {
         /// What went wrong, for programs; each code has one HTTP status.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
         #[schemars(inline)]
+        #[non_exhaustive]
         pub enum ErrorCode {
             $(#[doc = $about] #[serde(rename = $text)] $code,)*
             /// A code that this version does not know; read from a newer server, never written.
@@ -80,6 +87,8 @@ error_codes! {
     InvalidMetadata = "invalid_metadata", 400;
     /// `consistency` is neither `linearizable` nor `stale`.
     InvalidConsistency = "invalid_consistency", 400;
+    /// A watch can begin with at most 10,000 holds, of 16 MiB in all. Watch a longer prefix, or use `list`.
+    InvalidPrefix = "invalid_prefix", 400;
     /// This `request_id` was already used with a different owner, locks, permits or limit. Use a new ID.
     RequestIdReused = "request_id_reused", 400;
     /// No key was sent, or it is unknown, has expired or was revoked. Send `authorization: Bearer lsk_…`.
@@ -92,6 +101,8 @@ error_codes! {
     NotHeld = "not_held", 404;
     /// There is no key of this name.
     UnknownKey = "unknown_key", 404;
+    /// There is no scheduled job of this name.
+    UnknownJob = "unknown_job", 404;
     /// No member has this id.
     UnknownNode = "unknown_node", 404;
     /// There is no such path.
@@ -106,6 +117,22 @@ error_codes! {
     Done = "done", 409;
     /// The lock is not held with this token, owner or fence: it has expired, or was released. Somebody else may have it.
     NotHolder = "not_holder", 409;
+    /// This `request_id` was cancelled. Use a new one.
+    Cancelled = "cancelled", 409;
+    /// An earlier grant had a higher `sequence`, or a reset sent an outdated `fence`. See the error's `sequence`.
+    Superseded = "superseded", 409;
+    /// The job has already succeeded in this period or a later one (see `last_success`), or is paused (see `paused`).
+    AlreadyDone = "already_done", 409;
+    /// `at` is more than a minute ahead of this node's time. Try the other nodes, then check the clocks.
+    ClockAhead = "clock_ahead", 409;
+    /// The job's last successful period lies in the future. Check the clocks, then run `lockstead job reset`.
+    JobAhead = "job_ahead", 409;
+    /// The job last ran in another time zone, in which `at` falls into another period.
+    OtherZone = "other_zone", 409;
+    /// The job is running. Wait for its end, or break its lock.
+    JobRunning = "job_running", 409;
+    /// The `fence` that you sent is not that of the job's latest run. Nothing was changed.
+    JobStarted = "job_started", 409;
     /// There is a key of this name, or one that has or had this secret.
     KeyExists = "key_exists", 409;
     /// Too few healthy voters would be left. Nothing was changed.
@@ -122,6 +149,8 @@ error_codes! {
     NodeUnreachable = "node_unreachable", 409;
     /// The request is meant for another cluster.
     WrongCluster = "wrong_cluster", 409;
+    /// The cluster's level is too low for this. Upgrade all nodes, then run `lockstead upgrade finish`.
+    NeedsUpgrade = "needs_upgrade", 409;
     /// The membership is no longer the one of `if-match`. Nothing was changed.
     MembershipChanged = "membership_changed", 412;
     /// The body is too large, `names` or `any_of` is too large, or a batch has too many `operations`.
@@ -148,6 +177,7 @@ impl fmt::Display for ErrorCode {
 
 /// The body of every error answer. One pointer wide, so that a `Result` of it stays small.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
 pub struct ErrorBody {
     /// What went wrong.
     pub error: Box<ErrorDetail>,
@@ -156,6 +186,7 @@ pub struct ErrorBody {
 /// What went wrong.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
+#[non_exhaustive]
 pub struct ErrorDetail {
     /// For programs.
     pub code: ErrorCode,
@@ -173,10 +204,6 @@ pub struct ErrorDetail {
     /// When to try again, in milliseconds from now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
-    /// `held`: who holds the lock; empty if only waiters are in the way.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<Vec<crate::Holder>>")]
-    pub holders: Option<Vec<HolderBody>>,
     /// `held`: how many requests wait for the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub queue_len: Option<u64>,
@@ -199,6 +226,54 @@ pub struct ErrorDetail {
     /// `membership_changed`: the log id of the membership now.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub membership: Option<MembershipId>,
+    /// `held`, `done` and `superseded`: the lock that is in the way. For a pool, it is the first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// `held` and `done`: who holds it; nobody if only waiters are in the way.
+    #[serde(flatten)]
+    pub held: Option<Holders>,
+    /// `held` and `already_done`, with a `schedule`: the period that was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub period: Option<String>,
+    /// `held`, with a `schedule`: the period that the holder runs, if it runs one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub holder_period: Option<String>,
+    /// `already_done`: the run that succeeded.
+    #[serde(default, deserialize_with = "if_readable", skip_serializing_if = "Option::is_none")]
+    pub last_success: Option<RunBody>,
+    /// `already_done`: when the period after the one that was asked for begins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_period: Option<String>,
+    /// `already_done`: the job's cron expression, if it is not the one that was sent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_schedule: Option<String>,
+    /// `already_done`: how far `at` is into the period, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub late_ms: Option<u64>,
+    /// `held` and `not_held`: an operator has paused the lock. `already_done`: nothing is done, but the job is paused.
+    #[serde(default, deserialize_with = "if_readable", skip_serializing_if = "Option::is_none")]
+    pub paused: Option<PauseBody>,
+    /// `superseded` and `not_held`: the last grant with a sequence number.
+    #[serde(default, deserialize_with = "if_readable", skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<Box<SequenceBody>>,
+    /// `held` and `already_done`, with a `schedule`: signs that it or its zone is not what you meant.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// `not_holder`: the hold as the history has it, if the node still knows how it ended.
+    #[serde(default, deserialize_with = "if_readable", skip_serializing_if = "Option::is_none")]
+    pub ended: Option<Box<PastHold>>,
+}
+
+/// Leaves out an object that this version can't read, because the error itself still counts.
+fn if_readable<'de, D: Deserializer<'de>, T: DeserializeOwned>(deserializer: D) -> Result<Option<T>, D::Error> {
+    Ok(T::deserialize(Value::deserialize(deserializer)?).ok())
+}
+
+/// An error whose message is the meaning of its code.
+impl From<ErrorCode> for ErrorBody {
+    fn from(code: ErrorCode) -> Self {
+        Self::new(code, code.about())
+    }
 }
 
 impl ErrorBody {
@@ -218,9 +293,9 @@ impl ErrorBody {
         body
     }
 
-    /// The lock cannot be had now.
+    /// A lock cannot be had now. `name` is the lock that was asked for, if it was only one.
     #[must_use]
-    pub fn held(held: &HeldBy) -> Self {
+    pub fn held(name: &str, held: &HeldBy) -> Self {
         let (code, message) = if held.is_done {
             (ErrorCode::Done, "the work is done, and the lock is kept so that nobody does it again")
         } else {
@@ -232,7 +307,10 @@ impl ErrorBody {
             body.error.hold_off_ms = Some(held.hold_off_ms);
             body.error.retry_after_ms = Some(held.hold_off_ms);
         }
-        body.error.holders = Some(held.holders.iter().map(HolderBody::from).collect());
+        let name = held.lock.as_ref().map_or(name, |lock| lock.name());
+        body.error.name = Some(name.to_owned());
+        body.error.held = Some(Holders::new(name, &held.holders, held.unshown));
+        body.error.holder_period = held.running_period.map(rfc3339);
         body.error.queue_len = Some(held.queue_len);
         body
     }
@@ -330,6 +408,12 @@ impl ErrorBody {
         }
     }
 
+    /// The HTTP status that it comes with.
+    #[must_use]
+    pub fn http_status(&self) -> u16 {
+        self.error.code.http_status()
+    }
+
     /// The same error, worth another try after a while.
     #[must_use]
     pub fn retry_after_ms(mut self, retry_after_ms: u64) -> Self {
@@ -353,13 +437,27 @@ mod tests {
 
     #[test]
     fn a_lock_that_cannot_be_had_after_a_restore_says_for_how_long() {
-        let held = |hold_off_ms| ErrorBody::held(&HeldBy { hold_off_ms, ..HeldBy::default() }).error;
+        let held = |hold_off_ms| ErrorBody::held("a", &HeldBy { hold_off_ms, ..HeldBy::default() }).error;
         let held_off = held(700);
         assert_eq!(
             (held_off.code, held_off.hold_off_ms, held_off.retry_after_ms),
             (ErrorCode::Held, Some(700), Some(700))
         );
         assert_eq!((held(0).hold_off_ms, held(0).retry_after_ms), (None, None));
+    }
+
+    #[test]
+    fn a_held_lock_is_written_with_its_name_and_counts_and_reads_back() {
+        let body = ErrorBody::held("a", &HeldBy { queue_len: 2, ..HeldBy::default() });
+        let json = r#"{"error":{"code":"held","message":"the lock is held, or others wait for it","queue_len":2,"name":"a","holders":[],"holder_count":0,"permits_taken":0}}"#;
+        assert_eq!(serde_json::to_string(&body).unwrap(), json);
+        assert_eq!(serde_json::from_str::<ErrorBody>(json).unwrap(), body);
+    }
+
+    #[test]
+    fn an_error_counts_even_if_its_particulars_are_unreadable() {
+        let json = r#"{"error":{"code":"not_holder","message":"m","ended":{"why":7},"holders":[]}}"#;
+        assert_eq!(serde_json::from_str::<ErrorBody>(json).unwrap(), ErrorBody::new(ErrorCode::NotHolder, "m"));
     }
 
     #[test]

@@ -1,6 +1,4 @@
 //! Answers that show holders with their terms: permits, limits and names.
-//!
-//! The older types without these can't gain fields, so the types here wrap them, and read the answers of older nodes too.
 
 use lockstead_core::{HolderView, LockKey, LockView, TermsView, Unshown, Via, WaiterView};
 use schemars::JsonSchema;
@@ -10,11 +8,9 @@ use crate::insight::Blocker;
 use crate::jobs::PauseBody;
 use crate::locks::{HolderBody, LockMode, WaiterBody};
 use crate::notes::SequenceBody;
-use crate::operate::BreakAnswer;
 
 /// What a holder takes, or a waiter asks for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
 #[non_exhaustive]
 pub struct Terms {
     /// All locks that were requested together, sorted by name. Locks that your API key may not read are left out.
@@ -30,13 +26,6 @@ pub struct Terms {
     pub via: Option<String>,
 }
 
-/// An older node names no terms. All its locks are exclusive.
-impl Default for Terms {
-    fn default() -> Self {
-        Self { names: Vec::new(), permits: 1, limit: Some(1), via: None }
-    }
-}
-
 impl Terms {
     fn new(name: &str, terms: &TermsView) -> Self {
         let names =
@@ -50,7 +39,7 @@ impl Terms {
     }
 }
 
-fn names_of(locks: &[LockKey]) -> Vec<String> {
+pub(crate) fn names_of(locks: &[LockKey]) -> Vec<String> {
     locks.iter().map(|lock| lock.name().to_owned()).collect()
 }
 
@@ -82,7 +71,6 @@ pub struct Waiter {
     #[serde(flatten)]
     pub body: WaiterBody,
     /// Whether the waiter wants the lock exclusively or shared.
-    #[serde(default = "exclusive")]
     pub mode: LockMode,
     /// What it asks for.
     #[serde(flatten)]
@@ -93,14 +81,8 @@ pub struct Waiter {
     pub any_of: Vec<String>,
 }
 
-fn exclusive() -> LockMode {
-    LockMode::Exclusive
-}
-
 /// The holders of one lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(from = "SaidHolders")]
-#[schemars(!from)]
 #[non_exhaustive]
 pub struct Holders {
     /// Who holds the lock, the oldest first: at most 100, and fewer if they have long names or labels. In a 409 `held`
@@ -110,21 +92,6 @@ pub struct Holders {
     pub holder_count: u64,
     /// The total number of permits that the lock's holders have taken.
     pub permits_taken: u64,
-}
-
-/// An older node shows all holders, and doesn't count them.
-#[derive(Deserialize, JsonSchema)]
-struct SaidHolders {
-    holders: Vec<Holder>,
-    holder_count: Option<u64>,
-    permits_taken: Option<u64>,
-}
-
-impl From<SaidHolders> for Holders {
-    fn from(SaidHolders { holders, holder_count, permits_taken }: SaidHolders) -> Self {
-        let shown = holders.len() as u64;
-        Self { holders, holder_count: holder_count.unwrap_or(shown), permits_taken: permits_taken.unwrap_or(shown) }
-    }
 }
 
 impl Holders {
@@ -140,10 +107,11 @@ impl Holders {
         }
     }
 
-    /// The holders that are shown, without their terms.
+    /// The only holder of the file lock `name`.
     #[must_use]
-    pub fn into_bodies(self) -> Vec<HolderBody> {
-        self.holders.into_iter().map(|holder| holder.body).collect()
+    pub fn of_file_lock(name: &str, body: HolderBody) -> Self {
+        let terms = Terms { names: vec![name.to_owned()], permits: 1, limit: Some(1), via: None };
+        Self { holders: vec![Holder { body, terms }], holder_count: 1, permits_taken: 1 }
     }
 }
 
@@ -236,26 +204,5 @@ impl HeldLock {
     #[must_use]
     pub fn new(name: &str, shown: &[HolderView], unshown: Unshown) -> Self {
         Self { name: name.to_owned(), held: Holders::new(name, shown, unshown), paused: None, sequence: None }
-    }
-}
-
-/// The hold is broken, now or before.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "BreakAnswer")]
-#[non_exhaustive]
-pub struct BrokenHold {
-    /// The hold.
-    #[serde(flatten)]
-    pub broken: BreakAnswer,
-    /// All locks that the holder took in the same request. They are broken together.
-    #[serde(default)]
-    pub names: Vec<String>,
-}
-
-impl BrokenHold {
-    /// A broken hold of `locks`, which is empty for a single lock.
-    #[must_use]
-    pub fn new(broken: BreakAnswer, locks: &[LockKey]) -> Self {
-        Self { names: if locks.is_empty() { vec![broken.name.clone()] } else { names_of(locks) }, broken }
     }
 }

@@ -33,7 +33,6 @@ pub struct Blocker {
     /// False if the chain up to this entry, or a cycle that the entry is part of, depends on a guess. The leader
     /// guesses when it can't be sure that a holder and a waiter are the same caller. Even if this is false, the chain's
     /// first entry does block the waiter.
-    #[serde(default)]
     pub certain: bool,
     /// Set if the blocker no longer uses the lock, but the lock is not free yet. `kept` means that the blocker has
     /// finished its work, and keeps the lock so that nobody repeats the work. `broken` and `expired` say how the

@@ -129,13 +129,23 @@ fn name(text: &str) -> Result<KeyName, &'static str> {
 
 /// The key is as it was to be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
 pub struct KeyAnswer {
     /// The key's name.
     pub key: String,
 }
 
+impl KeyAnswer {
+    /// The answer for the key of this name.
+    #[must_use]
+    pub fn new(key: &str) -> Self {
+        Self { key: key.to_owned() }
+    }
+}
+
 /// All keys but those that were revoked, in the order of their names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
 pub struct KeysAnswer {
     /// The keys.
     pub keys: Vec<KeyBody>,
@@ -171,6 +181,7 @@ impl CallerAnswer {
 /// A key, as anybody may see it who may list them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
+#[non_exhaustive]
 pub struct KeyBody {
     /// The key's name.
     pub key: String,

@@ -126,6 +126,7 @@ pub struct MemberRequest {
 /// What a node still lacks of the leader's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(inline)]
+#[non_exhaustive]
 pub struct ToGo {
     /// The number of missing log entries.
     pub entries: u64,
@@ -133,8 +134,17 @@ pub struct ToGo {
     pub bytes: u64,
 }
 
+impl ToGo {
+    /// This many entries, of this size.
+    #[must_use]
+    pub fn new(entries: u64, bytes: u64) -> Self {
+        Self { entries, bytes }
+    }
+}
+
 /// The change has taken effect, now or before.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
 pub struct MemberAnswer {
     /// The current version of the member list, as in the header `etag`.
     pub membership: MembershipId,
@@ -147,6 +157,14 @@ pub struct MemberAnswer {
     pub to_go: Option<ToGo>,
     /// What the operator should know of the new membership.
     pub warning: Option<String>,
+}
+
+impl MemberAnswer {
+    /// The answer to a request that has changed something, with nothing to go and no warning.
+    #[must_use]
+    pub fn new(membership: MembershipId, leader: NodeId) -> Self {
+        Self { membership, changed: true, leader, to_go: None, warning: None }
+    }
 }
 
 /// Why nothing was changed.

@@ -1,5 +1,4 @@
-//! Values that a newer node may send. The enums can't gain variants, so an unknown value is read as the known one that
-//! promises least.
+//! Values that a newer node may send. An unknown value is read as the known one that promises least.
 
 use serde::{Deserialize, Deserializer};
 

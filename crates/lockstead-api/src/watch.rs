@@ -135,7 +135,6 @@ impl LockHistory {
 #[non_exhaustive]
 pub struct PastHold {
     /// The lock. A holder that took several locks in one request has an entry for each lock.
-    #[serde(default)]
     pub name: String,
     /// The fencing token of the grant.
     #[schemars(with = "u64")]
@@ -158,7 +157,6 @@ pub struct PastHold {
     /// The time between `acquired_at` and `ended_at`, in milliseconds.
     pub held_ms: u64,
     /// How long the holder had waited for the lock, in milliseconds.
-    #[serde(default)]
     pub waited_ms: u64,
     /// How the hold ended: `released`, `expired`, `broken`, `given_back` or `done`. `given_back` means that the cluster
     /// released the lock because the grant never reached the client. `done` means that the holder finished its work,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use lockstead_client::{Acquire, AcquireOutcome, AcquireTerms, CallError, Client, Renew, RenewOutcome};
+use lockstead_client::{Acquire, AcquireError, AcquireTerms, CallError, Client, Renew, RenewOutcome};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -80,7 +80,7 @@ impl Operation {
         match self {
             Self::Cycle(acquire, terms) => {
                 let reply = client.acquire_with(acquire, terms).await.map_err(text)?;
-                let token = reply.granted(acquire).map_err(|refused| refused.to_string())?.token();
+                let token = reply.outcome.map_err(|refused| refused.to_string())?.token();
                 client.release(&acquire.name, token).await.map(drop).map_err(text)
             }
             Self::Renew(renew) => match client.renew(renew).await.map_err(text)?.outcome {
@@ -89,7 +89,7 @@ impl Operation {
             },
             Self::Refusal(acquire) => {
                 match client.acquire_with(acquire, &AcquireTerms::default()).await.map_err(text)?.outcome {
-                    AcquireOutcome::Held(_) => Ok(()),
+                    Err(AcquireError::Held(_)) => Ok(()),
                     _ => Err("a lock that was held was given away".to_owned()),
                 }
             }

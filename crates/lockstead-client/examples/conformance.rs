@@ -9,11 +9,10 @@ use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
 use futures::future::join_all;
-use lockstead_client::api::{BreakBody, HolderBody, Holders};
+use lockstead_client::api::{BreakBody, Holders};
 use lockstead_client::{
     Acquire, AcquireError, AcquireTerms, BreakOutcome, CallError, Client, ClientConfig, Credentials, Endpoint,
-    EventKind, Freshness, Granted, Guard, JobError, Lock, NotAcquired, ReleaseError, RenewError, RunError, Unconfirmed,
-    Wait, Watch,
+    EventKind, Freshness, Granted, Guard, JobError, Lock, ReleaseError, RenewError, RunError, Unconfirmed, Wait, Watch,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -109,7 +108,7 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
         "acquire_as" => token_of(&lock.acquire_as(request.owner).await?, &lock),
         "renew" => lock.renew(request.token).await.map(|_| json!({}))?,
         "release" => lock.release(request.token).await.map(|()| json!({}))?,
-        "lock" => keep(guards, key, lock.acquire_explained().await?),
+        "lock" => keep(guards, key, lock.acquire().await?),
         "held" => {
             let guard = &guards[&key];
             json!({"held": guard.is_held(), "valid_for": valid_for(guard), "reason": reason(guard)})
@@ -142,9 +141,7 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
             json!({"fence": fence.await?, "names": lock.names()})
         }
         "cancel" => {
-            match timeout(Duration::from_secs_f64(request.after.as_f64().unwrap_or(0.0)), lock.acquire_explained())
-                .await
-            {
+            match timeout(Duration::from_secs_f64(request.after.as_f64().unwrap_or(0.0)), lock.acquire()).await {
                 Ok(guard) => keep(guards, request.name, guard?),
                 Err(_) => json!({"cancelled": true}),
             }
@@ -153,7 +150,7 @@ async fn carry_out(client: &Client, guards: &mut Guards, request: Request) -> Re
             let state = client.lock_state(&request.name, Freshness::Linearizable).await?.outcome;
             let (held, waiters) = state.map_or_default(|state| (state.held, state.waiters.len()));
             let mut seen = json!(held);
-            (seen["fences"], seen["waiters"]) = (json!(fences(&held.into_bodies())), json!(waiters));
+            (seen["fences"], seen["waiters"]) = (json!(fences(&held)), json!(waiters));
             seen
         }
         "list" => {
@@ -198,7 +195,7 @@ async fn follow(client: &Client, open: &mut Option<Watch>, request: Request) -> 
 
 /// `Lock::run` can't tell that work has failed, or which lock of a pool it has.
 async fn work_with_guard(lock: &Lock, request: &Request) -> Result<Value, Failure> {
-    let guard = lock.acquire_explained().await?;
+    let guard = lock.acquire().await?;
     log_work(&request.name);
     if timeout(Duration::from_secs_f64(request.work), guard.lost()).await.is_ok() {
         return Err(RunError::Lost.into());
@@ -327,13 +324,13 @@ fn lock_of(client: &Client, request: &Request) -> Lock {
 }
 
 /// Waits, and gives the token, which a guard keeps to itself.
-async fn acquire(client: &Client, request: &Request) -> Result<Granted, NotAcquired> {
+async fn acquire(client: &Client, request: &Request) -> Result<Granted, AcquireError> {
     let (ttl, wait) = (request.ttl.map(Duration::from_secs_f64), Wait::UpTo(Duration::from_secs_f64(request.wait)));
     let wanted = Acquire { name: request.name.clone(), ttl, wait, ..Acquire::default() };
     let mut terms = AcquireTerms::default();
     (terms.shared, terms.limit, terms.permits) = (request.shared, request.limit, request.permits);
     (terms.also, terms.any_of) = (request.also.clone(), request.any_of.clone());
-    client.acquire_with(&wanted, &terms).await?.granted(&wanted).cloned()
+    client.acquire_with(&wanted, &terms).await?.outcome
 }
 
 fn token_of(granted: &Granted, lock: &Lock) -> Value {
@@ -357,8 +354,8 @@ fn valid_for(guard: &Guard) -> f64 {
     guard.lease().valid_for().as_secs_f64()
 }
 
-fn fences(holders: &[HolderBody]) -> Vec<u64> {
-    holders.iter().map(|holder| holder.fence.0).collect()
+fn fences(held: &Holders) -> Vec<u64> {
+    held.holders.iter().map(|holder| holder.body.fence.0).collect()
 }
 
 async fn list(client: &Client, prefix: &str) -> Result<(Vec<String>, Vec<Holders>), CallError> {
@@ -405,30 +402,21 @@ impl From<CallError> for Failure {
 
 impl From<AcquireError> for Failure {
     fn from(error: AcquireError) -> Self {
-        match error {
+        let in_the_way = match error {
             // After a restore nobody has it.
-            AcquireError::Held(held) if held.hold_off_ms > 0 => Self::new("refused", &held),
-            AcquireError::Held(held) => {
-                Self(json!({"error": "held", "message": held.to_string(), "fences": fences(&held.holders)}))
-            }
-            AcquireError::LimitExceeded(message) => Self::new("refused", &message),
-            AcquireError::Call(error) => error.into(),
-        }
-    }
-}
-
-impl From<NotAcquired> for Failure {
-    fn from(error: NotAcquired) -> Self {
-        let Self(mut failure) = AcquireError::from(error.clone()).into();
-        if let NotAcquired::Held(in_the_way) = error {
-            (failure["message"], failure["name"]) = (json!(in_the_way.to_string()), json!(in_the_way.name));
-            failure["paused"] = json!(in_the_way.paused.map(|pause| pause.reason));
-            if let Some(job) = in_the_way.job {
-                failure["period"] = json!(time_text(job.period));
-                failure["holder_period"] = json!(job.holder_period.map(time_text));
-                failure["already_done"] = json!(job.already_done.is_some());
-                failure["success_fence"] = json!(job.already_done.and_then(|done| Some(done.last_success?.fence)));
-            }
+            AcquireError::Held(lock) if lock.hold_off_ms == 0 => lock,
+            AcquireError::Call(error) => return error.into(),
+            other => return Self::new("refused", &other),
+        };
+        let Self(mut failure) = Self::new("held", &in_the_way);
+        failure["fences"] = json!(fences(&in_the_way.held));
+        failure["name"] = json!(in_the_way.name);
+        failure["paused"] = json!(in_the_way.paused.map(|pause| pause.reason));
+        if let Some(job) = in_the_way.job {
+            failure["period"] = json!(time_text(job.period));
+            failure["holder_period"] = json!(job.holder_period.map(time_text));
+            failure["already_done"] = json!(job.already_done.is_some());
+            failure["success_fence"] = json!(job.already_done.and_then(|done| Some(done.last_success?.fence)));
         }
         Self(failure)
     }

@@ -49,7 +49,6 @@ use crate::host::log;
 use crate::tokens::own_holds::blocking_within_hold;
 use crate::tokens::standing::LostReason;
 use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, Unconfirmed};
-use crate::types::not_acquired::NotAcquired;
 use crate::types::outcome::{Granted, Renewed};
 use crate::types::request::Wait;
 
@@ -292,15 +291,7 @@ impl Lock {
     /// # Errors
     /// [`AcquireError`].
     pub fn acquire(&self) -> Result<Guard, AcquireError> {
-        Ok(self.acquire_explained()?)
-    }
-
-    /// As [`Lock::acquire`], with an error that says more: [`crate::Lock::acquire_explained`].
-    ///
-    /// # Errors
-    /// [`NotAcquired`].
-    pub fn acquire_explained(&self) -> Result<Guard, NotAcquired> {
-        let guard = self.runtime.block_on(self.lock.acquire_explained())?;
+        let guard = self.runtime.block_on(self.lock.acquire())?;
         Ok(Guard { guard, runtime: self.runtime })
     }
 

@@ -165,6 +165,7 @@ mod tokens;
 mod tries;
 mod types;
 
+pub use admin::backup::Backup;
 pub use admin::keys::NewKey;
 pub use calls::client::{Client, ClientConfig};
 #[cfg(unix)]
@@ -182,10 +183,13 @@ pub use http::credentials::{Credentials, Key};
 pub use lockstead_api as api;
 pub use lockstead_api::Secret;
 pub use tokens::standing::LostReason;
+/// Another name of [`AcquireError`], which reads better inside [`JobError::NotAcquired`].
+#[doc(no_inline)]
+pub use types::error::AcquireError as NotAcquired;
 pub use types::error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError, Unconfirmed};
+pub use types::in_the_way::InTheWay;
 pub use types::lease::Lease;
-pub use types::not_acquired::{InTheWay, NotAcquired};
-pub use types::outcome::{AcquireOutcome, BreakOutcome, Granted, Held, ReleaseOutcome, RenewOutcome, Renewed, Reply};
+pub use types::outcome::{BreakOutcome, Granted, ReleaseOutcome, RenewOutcome, Renewed, Reply};
 pub use types::request::{Acquire, Claim, Freshness, Renew, Wait};
 pub use types::schedule::{AlreadyDone, JobInTheWay};
 pub use types::terms::AcquireTerms;

@@ -1,27 +1,20 @@
 //! The error of a request, whatever its protocol is.
 
-use lockstead_api::{ErrorBody, ErrorCode, MemberError, Refusal};
+use lockstead_api::{ErrorBody, ErrorCode, MemberError};
 use lockstead_raft::SubmitError;
 
-/// An error of the API. It wraps [`Refusal`], so that this crate can implement conversions for it. The box
-/// keeps results small, of which a batch moves hundreds.
-pub(crate) struct Refused(Box<Refusal>);
+/// An error of the API. It wraps [`ErrorBody`], so that this crate can implement conversions for it.
+pub(crate) struct Refused(ErrorBody);
 
 impl From<ErrorBody> for Refused {
     fn from(body: ErrorBody) -> Self {
-        Self(Box::new(body.into()))
+        Self(body)
     }
 }
 
-impl From<Refusal> for Refused {
-    fn from(refusal: Refusal) -> Self {
-        Self(Box::new(refusal))
-    }
-}
-
-impl From<Refused> for Refusal {
+impl From<Refused> for ErrorBody {
     fn from(refused: Refused) -> Self {
-        *refused.0
+        refused.0
     }
 }
 

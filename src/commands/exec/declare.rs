@@ -53,7 +53,7 @@ impl<'a> Declaration<'a> {
             Ok(_) if self.has_failed => say(&format!("the cluster answers now, and knows the job {name}")),
             Ok(_) => {}
             Err(error @ (CallError::BadRequest(_) | CallError::OtherCluster { .. })) => {
-                let is_full = matches!(&error, CallError::BadRequest(it) if it.code() == ErrorCode::LimitExceeded);
+                let is_full = error.code() == Some(ErrorCode::LimitExceeded);
                 let Failure { exit, message } = error.into();
                 let message = format!("the cluster refuses the job {name}: {message}");
                 if !is_full {

@@ -99,5 +99,6 @@ pub(super) async fn filled_by_token(
 
 /// The holders of a lock; `None` if no node answers.
 pub(super) async fn holders(name: &str, client: &Client) -> Option<Vec<HolderBody>> {
-    Some(look_up(name, client).await?.map_or_default(|state| state.held.into_bodies()))
+    let holders = look_up(name, client).await?.map_or_default(|state| state.held.holders);
+    Some(holders.into_iter().map(|holder| holder.body).collect())
 }

@@ -332,7 +332,7 @@ async fn read(
     overdue_after: Option<Duration>,
     api: &ApiArgs,
 ) -> Result<(JobBody, Vec<u8>), Failure> {
-    let Reply { outcome, body } = ask(api, client.job(name, overdue_after)).await?;
+    let Reply { outcome, body, .. } = ask(api, client.job(name, overdue_after)).await?;
     if outcome.is_none() {
         hint_at_name(name, "job list");
         if api.json {

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-use lockstead_client::api::HeldLock;
+use lockstead_client::api::{HeldLock, WaitedForBody, WaitingAnswer};
 use lockstead_core::units::in_words;
 use lockstead_flock::Hold;
 
-use crate::holders::queues::{Queue, Queues};
+use crate::holders::queues::{count_in_words, is_urgent, tone};
 use crate::holders::{details, file_locks, labels, sharing};
 use crate::output::{Cell, Column, Screen, Tone, ago, counted, listing, quoted};
 
@@ -23,32 +23,32 @@ const COLUMNS: [Column; 6] = [
 /// A lock with what is wrong with it.
 struct Listed<'a> {
     lock: &'a HeldLock,
-    queue: Option<&'a Queue>,
+    queue: Option<&'a WaitedForBody>,
     /// How one of its holders has lost it.
     lost: Option<&'static str>,
 }
 
 impl Listed<'_> {
     /// Its queue, unless that has only standbys.
-    fn urgent_queue(&self) -> Option<&Queue> {
-        self.queue.filter(|queue| queue.is_urgent())
+    fn urgent_queue(&self) -> Option<&WaitedForBody> {
+        self.queue.filter(|queue| is_urgent(queue))
     }
 }
 
 /// One row for each lock, and the totals. `locks` must be sorted by age.
-pub(super) fn in_short(screen: Screen, locks: &[HeldLock], waiting: &Queues) -> String {
+pub(super) fn in_short(screen: Screen, locks: &[HeldLock], waiting: &WaitingAnswer) -> String {
     let locks = trouble_first(locks, waiting);
     let rows: Vec<_> = locks.iter().map(row).collect();
     format!("{}\n{}", listing(screen, COLUMNS, &rows), totals(screen, &locks))
 }
 
 /// One block for each lock, and the totals. `locks` must be sorted by age.
-pub(super) fn in_full(screen: Screen, locks: &[HeldLock], waiting: &Queues) -> String {
+pub(super) fn in_full(screen: Screen, locks: &[HeldLock], waiting: &WaitingAnswer) -> String {
     let locks = trouble_first(locks, waiting);
     let blocks = locks.iter().map(|Listed { lock, queue, .. }| {
         let waits = queue.map(|queue| {
-            let text = format!("{}, the first for {}", queue.count_in_words(), in_words(queue.longest_wait_ms));
-            format!("\n  {}", screen.paint(queue.tone(), &text))
+            let text = format!("{}, the first for {}", count_in_words(queue), in_words(queue.longest_wait_ms));
+            format!("\n  {}", screen.paint(tone(queue), &text))
         });
         let name = screen.paint(Tone::Heading, &quoted(&lock.name));
         format!("{name}{}\n{}", waits.unwrap_or_default(), details::of_holders(screen, &lock.name, &lock.held))
@@ -72,7 +72,7 @@ pub(super) fn of_files(screen: Screen, holds: &[Hold]) -> String {
 }
 
 /// The locks that are waited for, the longest wait first. Then those that were lost, and then all others.
-fn trouble_first<'a>(locks: &'a [HeldLock], waiting: &'a Queues) -> Vec<Listed<'a>> {
+fn trouble_first<'a>(locks: &'a [HeldLock], waiting: &'a WaitingAnswer) -> Vec<Listed<'a>> {
     let queues: HashMap<_, _> = waiting.locks.iter().map(|queue| (queue.name.as_str(), queue)).collect();
     let listed = locks.iter().map(|lock| {
         let lost = lock.held.holders.iter().find_map(|holder| holder.body.cooldown.as_ref().map(labels::how_lost));
@@ -87,10 +87,10 @@ fn row(Listed { lock, queue, lost }: &Listed<'_>) -> [Cell; 6] {
     let oldest = lock.held.holders.first().map(|holder| &holder.body);
     let only = oldest.filter(|_| lock.held.holder_count == 1);
     let state = match (lost, queue) {
-        (Some(lost), Some(queue)) => Cell::new(Tone::Trouble, format!("{lost}, {}", queue.count_in_words())),
+        (Some(lost), Some(queue)) => Cell::new(Tone::Trouble, format!("{lost}, {}", count_in_words(queue))),
         (Some(lost), None) => Cell::new(Tone::Trouble, *lost),
         (None, _) if lock.paused.is_some() => Cell::new(Tone::Warning, "held, paused"),
-        (None, Some(queue)) => Cell::new(queue.tone(), queue.count_in_words()),
+        (None, Some(queue)) => Cell::new(tone(queue), count_in_words(queue)),
         (None, None) if only.is_some_and(|holder| holder.done) => Cell::new(Tone::Plain, "done"),
         (None, None) => Cell::new(Tone::Plain, "held"),
     };

@@ -227,7 +227,7 @@ async fn role_line(client: &Client, id: u64) -> Option<String> {
     let member = cluster.members.iter().find(|member| member.id == id)?;
     Some(match member.role {
         MemberRole::Leader | MemberRole::Follower => format!("node {id} is a voter"),
-        MemberRole::Learner => format!("node {id} is a learner"),
+        _ => format!("node {id} is a learner"),
     })
 }
 
@@ -277,13 +277,12 @@ mod tests {
 
     #[test]
     fn an_answer_is_one_line() {
-        let mut answer =
-            MemberAnswer { membership: "3-17".parse().unwrap(), changed: true, leader: 2, to_go: None, warning: None };
+        let mut answer = MemberAnswer::new("3-17".parse().unwrap(), 2);
         let (promote, lead) = (MemberChange::Promote { id: 4 }, MemberChange::Lead { to: Some(2) });
         assert_eq!(line(&answer, &promote, "node 4 votes"), "node 4 votes; leader node 2, membership 3-17");
         answer.changed = false;
         assert_eq!(line(&answer, &lead, "handed over"), "node 2 leads already; leader node 2, membership 3-17");
-        answer.to_go = Some(ToGo { entries: 5, bytes: 600 });
+        answer.to_go = Some(ToGo::new(5, 600));
         assert_eq!(
             line(&answer, &promote, "node 4 is a learner"),
             "node 4 is a learner already, 5 entries (about 600 bytes) to go; leader node 2, membership 3-17"

@@ -9,10 +9,9 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use futures::future::join_all;
-use lockstead_client::api::{ClusterAnswer, MemberBody, MemberChange, MemberRequest, MemberRole, MemberVitals};
-use lockstead_client::{Client, Endpoint, Reply};
+use lockstead_client::api::{ClusterAnswer, MemberBody, MemberChange, MemberRequest, MemberRole};
+use lockstead_client::{Client, Endpoint};
 use lockstead_core::ClusterId;
-use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use super::{ChangeArgs, apply_change};
@@ -52,24 +51,11 @@ enum MemberRef {
 /// A node's view of the cluster.
 struct View {
     cluster: ClusterAnswer,
-    more: More,
     /// How long the command had seen a leader when it asked for this view. Before that, nobody listened to the members.
     asked_after: Duration,
 }
 
-/// The part of a view that nodes of earlier releases don't send.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct More {
-    successors: Vec<u64>,
-    vitals: Vec<MemberVitals>,
-}
-
 impl View {
-    fn new(reply: Reply<ClusterAnswer>, asked_after: Duration) -> Self {
-        Self { more: serde_json::from_slice(&reply.body).unwrap_or_default(), cluster: reply.outcome, asked_after }
-    }
-
     fn member_at(&self, address: &Endpoint) -> Option<&MemberBody> {
         let is_it = |known: &String| known.eq_ignore_ascii_case(address.authority());
         self.cluster.members.iter().find(|member| is_it(&member.api) || is_it(&member.peer))
@@ -77,8 +63,8 @@ impl View {
 
     /// The successor at this address, unless it is lost too.
     fn successor_at(&self, address: &Endpoint) -> Option<&MemberBody> {
-        let member = self.member_at(address).filter(|member| self.more.successors.contains(&member.id))?;
-        let answers_leader = self.more.vitals.iter().any(|it| it.id == member.id && it.answers_leader == Some(true));
+        let member = self.member_at(address).filter(|member| self.cluster.successors.contains(&member.id))?;
+        let answers_leader = self.cluster.vitals.iter().any(|it| it.id == member.id && it.answers_leader == Some(true));
         // A new leader calls a member unreachable until it has answered a heartbeat, even if it answers probes.
         let silence = member.last_contact_ms.map_or(self.asked_after, Duration::from_millis);
         // A node that has just started or was stalled may not have listened, so the command watches a short silence itself.
@@ -121,7 +107,7 @@ pub(super) fn run(RemoveArgs { members, missing_ok, successor_ok, common }: Remo
             let is_sure = |view: &View| !spares_successors || !view.is_unsure_of(&members);
             let mut view = until_signal(newest_view(&client, api.nodes.timeout, is_sure)).await?;
             if !spares_successors {
-                view.more.successors.clear();
+                view.cluster.successors.clear();
             }
             let (ids, skipped) = resolve(&members, &view);
             for why in skipped {
@@ -152,16 +138,17 @@ async fn newest_view(client: &Client, timeout: Duration, is_sure: impl Fn(&View)
     loop {
         let asked_after = led_since.map_or(Duration::ZERO, |since| since.elapsed());
         let answers = join_all(client.endpoints().iter().map(|node| client.cluster_at(node, ANSWER_TIME_MAX))).await;
-        let views: Vec<_> = answers.into_iter().flatten().map(|reply| View::new(reply, asked_after)).collect();
+        let views: Vec<_> =
+            answers.into_iter().flatten().map(|reply| View { cluster: reply.outcome, asked_after }).collect();
         let is_led = views.iter().any(|view| view.cluster.leader.is_some());
         led_since = is_led.then(|| led_since.unwrap_or_else(Instant::now));
-        // A node of an earlier release knows no successors, and one that lags may not know all.
-        let successors = views.iter().flat_map(|view| view.more.successors.clone()).collect();
+        // A node that lags may not know all successors.
+        let successors = views.iter().flat_map(|view| view.cluster.successors.clone()).collect();
         let rank = |View { cluster, .. }: &View| {
             (cluster.membership.map(|id| (id.term, id.index)), cluster.leader == Some(cluster.node_id))
         };
         if let Some(mut newest) = views.into_iter().filter(|view| view.cluster.leader.is_some()).max_by_key(rank) {
-            newest.more.successors = successors;
+            newest.cluster.successors = successors;
             if is_sure(&newest) || begun.elapsed() >= timeout {
                 return Ok(newest);
             }
@@ -226,8 +213,10 @@ mod tests {
     #[test]
     fn a_view_decides_nothing_about_an_address_before_its_membership_is_applied() {
         let is_unsure = |applied| {
-            let cluster = ClusterAnswer { applied, membership: "3-6".parse().ok(), ..ClusterAnswer::default() };
-            let view = View { cluster, more: More::default(), asked_after: Duration::ZERO };
+            let mut cluster = ClusterAnswer::default();
+            cluster.applied = applied;
+            cluster.membership = "3-6".parse().ok();
+            let view = View { cluster, asked_after: Duration::ZERO };
             view.is_unsure_of(&[parse("127.0.0.1:7401").unwrap()])
         };
         assert_eq!([5, 6].map(is_unsure), [true, false]);
@@ -240,10 +229,10 @@ mod tests {
                 "id": 3, "role": "learner", "api": "a:1", "peer": "a:2", "incarnation": "", "version": "", "starts": 1,
                 "reachable": false, "last_contact_ms": silence_ms,
             });
-            let cluster =
-                ClusterAnswer { members: vec![serde_json::from_value(member).unwrap()], ..Default::default() };
-            let more = More { successors: vec![3], vitals: Vec::new() };
-            let view = View { cluster, more, asked_after: Duration::from_millis(asked_after_ms) };
+            let mut cluster = ClusterAnswer::default();
+            cluster.members = vec![serde_json::from_value(member).unwrap()];
+            cluster.successors = vec![3];
+            let view = View { cluster, asked_after: Duration::from_millis(asked_after_ms) };
             view.successor_at(&member_address("a:1").unwrap()).is_some()
         };
         assert_eq!([(3_500, 0), (6_500, 3_000), (60_000, 0)].map(is_spared), [true, false, false]);

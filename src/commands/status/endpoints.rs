@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lockstead_client::api::{ClusterAnswer, UnhealthyMember};
 use lockstead_client::{CallError, Endpoint, Reply};
-use serde::Deserialize;
 
 use crate::output::escaped;
 
@@ -22,12 +21,6 @@ pub(super) struct Endpoints {
     unusable: usize,
     /// How many more nodes clients can lose, if they can't use all of their endpoints.
     spare_max: Option<u64>,
-}
-
-/// The part of a view that nodes of earlier releases don't send.
-#[derive(Default, Deserialize)]
-struct Found {
-    other_clusters: BTreeMap<String, String>,
 }
 
 impl Endpoints {
@@ -83,8 +76,7 @@ fn other_clusters(best: &Reply<ClusterAnswer>, all: &[Response]) -> BTreeMap<Str
     let replies = all.iter().filter_map(|(endpoint, response)| Some((endpoint, response.as_ref().ok()?)));
     let given =
         replies.clone().filter_map(|(at, reply)| Some((at.authority().to_owned(), reply.outcome.cluster_id.clone()?)));
-    let bodies = replies.map(|(_, reply)| reply).chain([best]).map(|reply| &reply.body);
-    let found = bodies.flat_map(|body| serde_json::from_slice::<Found>(body).unwrap_or_default().other_clusters);
+    let found = replies.map(|(_, reply)| reply).chain([best]).flat_map(|reply| reply.outcome.other_clusters.clone());
     // An endpoint's own answer is newer than what a node has found there, so it comes last.
     let mut clusters: BTreeMap<_, _> = found.chain(given).collect();
     clusters.retain(|_, id| best.outcome.cluster_id.as_ref().is_some_and(|own| own != id));
@@ -107,8 +99,6 @@ fn unexplained(failed: &[&str], cluster: &ClusterAnswer, all: &[Response]) -> us
 
 #[cfg(test)]
 mod tests {
-    use lockstead_client::api::MemberBody;
-
     use super::*;
     use crate::commands::status::example::two_nodes;
     use crate::commands::status::health::health;
@@ -118,12 +108,20 @@ mod tests {
     #[track_caller]
     fn check(down: &[u64], endpoints: &[(&str, Option<u64>)], expected: &str) {
         let member = |id| {
-            let (api, reachable) = (format!("h{id}:1"), Some(!down.contains(&id)));
-            MemberBody { id, api, reachable, ..two_nodes().members[0].clone() }
+            let mut member = two_nodes().members[0].clone();
+            member.id = id;
+            member.api = format!("h{id}:1");
+            member.reachable = Some(!down.contains(&id));
+            member
         };
-        let failures_tolerated = 2 - u64::try_from(down.len()).unwrap();
-        let cluster = ClusterAnswer { members: (1..=5).map(member).collect(), failures_tolerated, ..two_nodes() };
-        let reply = |node_id| Reply { outcome: ClusterAnswer { node_id, ..cluster.clone() }, body: "{}".into() };
+        let mut cluster = two_nodes();
+        cluster.members = (1..=5).map(member).collect();
+        cluster.failures_tolerated = 2 - u64::try_from(down.len()).unwrap();
+        let reply = |node_id| {
+            let mut view = cluster.clone();
+            view.node_id = node_id;
+            Reply::new(view, "{}".into())
+        };
         let response = |(address, id): &(&str, Option<u64>)| {
             (address.parse().unwrap(), id.map(reply).ok_or(CallError::Unreachable { last: String::new() }))
         };

@@ -84,13 +84,13 @@ pub(super) fn nodes(ids: &[u64]) -> String {
 mod tests {
     use super::*;
     use crate::commands::status::example::two_nodes;
-    use lockstead_client::api::MemberBody;
 
     #[test]
     fn a_majority_is_more_than_half_of_the_voters() {
         let mut cluster = two_nodes();
         let (there, gone) = (cluster.members[0].clone(), cluster.members[1].clone());
-        let learner = MemberBody { role: MemberRole::Learner, ..gone.clone() };
+        let mut learner = gone.clone();
+        learner.role = MemberRole::Learner;
         for (answering, silent, expected) in
             [(1, 0, 0), (1, 1, 1), (2, 1, 0), (1, 2, 1), (2, 2, 1), (3, 2, 0), (1, 4, 2)]
         {

@@ -45,7 +45,7 @@ pub(super) fn role(member: &MemberBody, new_roles: &NewRoles) -> String {
     match member.role {
         MemberRole::Leader => "leader".to_owned(),
         MemberRole::Follower => "follower".to_owned(),
-        MemberRole::Learner => "learner".to_owned(),
+        _ => "learner".to_owned(),
     }
 }
 

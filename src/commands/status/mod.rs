@@ -119,7 +119,7 @@ fn status_for_a_pipe(views: &Views) -> String {
         description::description(&views.best.outcome, &views.new_roles, &views.unhealthy, &views.endpoints);
     let overloads: String = views.overloads().iter().flat_map(|line| ["\n\n", line]).collect();
     let warnings: String = views.warnings().iter().flat_map(|line| ["\n\n", line]).collect();
-    format!("{description}{}{overloads}{warnings}{}", vitals::measurements(&views.vitals), views.others())
+    format!("{description}{}{overloads}{warnings}{}", vitals::measurements(&views.best.outcome.vitals), views.others())
 }
 
 /// The JSON is one node's response, and that node doesn't know the endpoints. So their faults go to stderr.

@@ -42,7 +42,7 @@ pub(super) fn status(screen: Screen, views: &Views) -> String {
         views.warnings().iter().map(|warning| prose(Tone::Warning, warning)).collect::<Vec<_>>().join("\n"),
         prose(Tone::Plain, &advice(cluster, cluster_id, &views.new_roles)),
         listing(screen, columns, &members),
-        measurements(screen, &views.vitals),
+        measurements(screen, &views.best.outcome.vitals),
         others,
     ])
 }

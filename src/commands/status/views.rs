@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use lockstead_client::api::{ClusterAnswer, MemberBody, MemberVitals, UnhealthyMember};
+use lockstead_client::api::{ClusterAnswer, MemberBody, UnhealthyMember};
 use lockstead_client::{CallError, Client, Endpoint, Reply};
-use serde::Deserialize;
 
 use super::endpoints::{Endpoints, Response};
 use super::health::{has_unhealthy_leader, nodes, silent, voters_surely_missing};
@@ -22,8 +21,7 @@ const UNLISTED_TIME_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Views {
     /// The leader's view if it is available, because only the leader knows the lag of the other members.
     pub(super) best: Reply<ClusterAnswer>,
-    /// The measurements of the node that sent `best`.
-    pub(super) vitals: Vec<MemberVitals>,
+    /// The members that `best` calls unhealthy, and those that say so of their own disks.
     pub(super) unhealthy: Vec<UnhealthyMember>,
     pub(super) new_roles: NewRoles,
     pub(super) endpoints: Endpoints,
@@ -32,14 +30,6 @@ pub(super) struct Views {
     all: Vec<Response>,
     /// See [`Views::ask_other_members`].
     unlisted: Vec<Response>,
-}
-
-/// The part of a view that nodes of earlier releases don't send.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Measured {
-    pub(super) vitals: Vec<MemberVitals>,
-    unhealthy: Vec<UnhealthyMember>,
 }
 
 impl Views {
@@ -57,7 +47,7 @@ impl Views {
             late
         };
         let mut best = of_the_leader(client, &best.outcome, time_max).await.unwrap_or(best);
-        let Measured { vitals, mut unhealthy } = serde_json::from_slice(&best.body).unwrap_or_default();
+        let mut unhealthy = best.outcome.unhealthy.clone();
         let replies = all.iter().filter_map(|(_, response)| response.as_ref().ok());
         for own in
             replies.filter(|reply| reply.outcome.cluster_id == best.outcome.cluster_id).filter_map(own_disk_trouble)
@@ -66,10 +56,10 @@ impl Views {
             unhealthy.push(own);
         }
         unhealthy.sort_by_key(|member| member.id);
-        adopt_leaders_verdict(&mut best.outcome, &vitals);
+        adopt_leaders_verdict(&mut best.outcome);
         let endpoints = Endpoints::judge(&best, &unhealthy, &all);
         let new_roles = new_roles(&best.body);
-        Ok(Self { new_roles, best, vitals, unhealthy, endpoints, own_warning: None, all, unlisted: Vec::new() })
+        Ok(Self { new_roles, best, unhealthy, endpoints, own_warning: None, all, unlisted: Vec::new() })
     }
 
     /// Asks the running members that no endpoint leads to, because only a node itself knows its certificates and its memory.
@@ -104,7 +94,8 @@ impl Views {
     }
 
     pub(super) fn warnings(&self) -> Vec<String> {
-        let mut lines = warnings::lines([&self.best].into_iter().chain(self.replies().map(|(_, reply)| reply)));
+        let mut lines =
+            warnings::lines([&self.best.outcome].into_iter().chain(self.replies().map(|(_, reply)| &reply.outcome)));
         lines.extend(self.own_warning.clone());
         lines
     }
@@ -121,7 +112,7 @@ impl Views {
     }
 
     pub(super) fn overloads(&self) -> Vec<String> {
-        overload::lines(self.replies().map(|(_, reply)| reply).chain([&self.best]))
+        overload::lines(self.replies().map(|(_, reply)| &reply.outcome).chain([&self.best.outcome]))
     }
 
     /// One line for each endpoint that has a different view, or that does not answer.
@@ -143,15 +134,16 @@ async fn ask_all(client: &Client, endpoints: &[Endpoint], time_max: Duration) ->
 
 /// Only a node itself knows that its data is lost. For the others it is silent.
 fn own_disk_trouble(reply: &Reply<ClusterAnswer>) -> Option<UnhealthyMember> {
-    let Measured { unhealthy, .. } = serde_json::from_slice(&reply.body).ok()?;
-    unhealthy.into_iter().find(|member| member.id == reply.outcome.node_id && member.reason == "disk")
+    let view = &reply.outcome;
+    view.unhealthy.iter().find(|member| member.id == view.node_id && member.reason == "disk").cloned()
 }
 
 /// Marks the members as reachable or not as the leader sees them. The cluster's health depends on that, even if the
 /// view came from a follower.
-pub(super) fn adopt_leaders_verdict(cluster: &mut ClusterAnswer, vitals: &[MemberVitals]) {
+pub(super) fn adopt_leaders_verdict(cluster: &mut ClusterAnswer) {
     for member in &mut cluster.members {
-        let answers = vitals.iter().find(|vitals| vitals.id == member.id).and_then(|vitals| vitals.answers_leader);
+        let answers =
+            cluster.vitals.iter().find(|vitals| vitals.id == member.id).and_then(|vitals| vitals.answers_leader);
         if answers.is_some() && answers != member.reachable {
             (member.reachable, member.last_contact_ms) = (answers, None);
         }
@@ -206,9 +198,15 @@ mod tests {
     use super::*;
     use crate::commands::status::example::two_nodes;
 
+    fn seen_by(node_id: u64) -> ClusterAnswer {
+        let mut view = two_nodes();
+        view.node_id = node_id;
+        view
+    }
+
     #[test]
     fn the_leader_is_asked_over_tls_if_the_follower_was() {
-        let seen = ClusterAnswer { node_id: 2, ..two_nodes() };
+        let seen = seen_by(2);
         for (given, expected) in [("https://h2:1", "https://h1:1"), ("h2:1", "http://h1:1")] {
             assert_eq!(leader_endpoint(&seen, &[given.parse().unwrap()]).unwrap().to_string(), expected);
         }
@@ -218,13 +216,15 @@ mod tests {
     fn a_node_that_sees_it_differently_says_how() {
         let best = two_nodes();
         assert_eq!(difference(&best, &best), None);
-        let mut view = ClusterAnswer { node_id: 3, leader: None, ..two_nodes() };
+        let mut view = seen_by(3);
+        view.leader = None;
         view.members[0].reachable = Some(false);
         assert_eq!(
             difference(&best, &view).unwrap(),
             "node 3 has not heard from a leader, and gets no answer from node 1"
         );
-        let stranger = ClusterAnswer { node_id: 3, cluster_id: Some("d".into()), ..best.clone() };
+        let mut stranger = seen_by(3);
+        stranger.cluster_id = Some("d".into());
         assert_eq!(difference(&best, &stranger).unwrap(), "node 3 at h1:2 belongs to cluster d");
         assert_eq!(nodes(&[2, 3, 4]), "nodes 2, 3 and 4");
     }

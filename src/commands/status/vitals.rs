@@ -43,13 +43,13 @@ mod tests {
     use crate::commands::status::example::two_nodes;
     use crate::commands::status::health::health;
     use crate::commands::status::members::NewRoles;
-    use crate::commands::status::views::{Measured, adopt_leaders_verdict};
+    use crate::commands::status::views::adopt_leaders_verdict;
 
     #[test]
     fn vitals_show_what_is_wrong_and_whom_the_leader_reaches() {
-        let Measured { vitals, .. } = serde_json::from_str(
-            r#"{"vitals":[{"id":1,"round_trip_us":0,"sync_us":300100,"clock_skew_ms":2},
-            {"id":2,"answers_leader":true,"round_trip_us":250000,"sync_us":850,"clock_skew_ms":-61000},{"id":3}]}"#,
+        let vitals: Vec<MemberVitals> = serde_json::from_str(
+            r#"[{"id":1,"round_trip_us":0,"sync_us":300100,"clock_skew_ms":2},
+            {"id":2,"answers_leader":true,"round_trip_us":250000,"sync_us":850,"clock_skew_ms":-61000},{"id":3}]"#,
         )
         .unwrap();
         let expected = "
@@ -61,7 +61,8 @@ node  round trip       sync             clock skew
         assert_eq!(measurements(&vitals), expected);
         assert_eq!(measurements(&[]), "");
         let mut cluster = two_nodes();
-        adopt_leaders_verdict(&mut cluster, &vitals);
+        cluster.vitals = vitals;
+        adopt_leaders_verdict(&mut cluster);
         assert_eq!(
             health(&cluster, &NewRoles::new(), &[], &Endpoints::default()),
             "all nodes answer, no more can be lost"

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use lockstead_chaos::dice::Dice;
-use lockstead_client::{Acquire, AcquireOutcome, AcquireTerms, Client, ClientConfig, Endpoint};
+use lockstead_client::{Acquire, AcquireTerms, Client, ClientConfig, Endpoint};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
@@ -115,7 +115,7 @@ async fn take_and_release(client: &Client, dice: &mut Dice, ttl: Duration) -> Op
     let request = Acquire { name: lock.to_string(), ttl: Some(ttl), ..Acquire::default() };
     let patience = if dice.chance(10) { Duration::from_millis(dice.below(5)) } else { secs(60) };
     let reply = timeout(patience, client.acquire_with(&request, &AcquireTerms::default())).await.ok()?.ok()?;
-    let AcquireOutcome::Granted(granted) = reply.outcome else { return None };
+    let granted = reply.outcome.ok()?;
     let from = now();
     let valid_until = from + granted.lease.valid_for();
     // Its work is a call, in which others try.

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use futures::future::join_all;
 use hyper::StatusCode;
 use lockstead_api::{BACKUP_PATH, ClusterAnswer};
+use lockstead_core::Level;
 use lockstead_core::units::in_words;
-use serde::Deserialize;
 use tokio::time::{Instant, sleep};
 
 use crate::calls::client::Client;
@@ -35,41 +35,31 @@ const BALANCER_TRIES: usize = 3;
 type Source<'a> = (&'a Endpoint, ClusterAnswer);
 
 /// A backup as a node has sent it.
-struct Taken {
-    endpoint: Endpoint,
-    bytes: Bytes,
-    /// How old its state may be, if that is known.
-    age: Option<Duration>,
-}
-
-/// The part of a view that nodes of earlier releases don't send.
-#[derive(Default, Deserialize)]
-struct Found {
-    other_clusters: BTreeMap<String, String>,
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Backup {
+    /// The node that has sent it.
+    pub endpoint: Endpoint,
+    /// The bytes of a backup file.
+    pub bytes: Bytes,
+    /// How old its state may be. That is zero only if it has all that was committed, and `None` if its node can't tell.
+    pub age: Option<Duration>,
 }
 
 impl Client {
-    /// The bytes of a backup file. The backup keeps the level of its cluster, up to `level_max`: give the highest level
-    /// that the program which will restore it can read.
+    /// Downloads a backup.
     ///
     /// It has all that was committed before the call, if a node can confirm that. Otherwise it comes from the node that
     /// has applied most, and a warning is logged.
     ///
     /// # Errors
     /// [`CallError`], never an unknown outcome. [`CallError::OtherCluster`] if the endpoints belong to separate clusters.
-    pub async fn backup_up_to(&self, level_max: u8) -> Result<Bytes, CallError> {
-        Ok(self.backup_with_age(level_max).await?.0)
-    }
-
-    /// As [`Client::backup_up_to`], and says how old the backup's state may be. That is zero only if it has all that was
-    /// committed, and `None` if its node can't tell.
-    ///
-    /// # Errors
-    /// As [`Client::backup_up_to`].
-    pub async fn backup_with_age(&self, level_max: u8) -> Result<(Bytes, Option<Duration>), CallError> {
-        let call = Call::get_any(format!("{BACKUP_PATH}?level={level_max}"));
-        let Taken { endpoint, bytes, age } = self.take_backup(&call).await.map_err(of_a_read)?;
-        if age != Some(Duration::ZERO) {
+    pub async fn backup(&self) -> Result<Backup, CallError> {
+        // Without a level, a node that is not upgraded yet would leave out what the lowest level can't store.
+        let call = Call::get_any(format!("{BACKUP_PATH}?level={}", Level::NEWEST.0));
+        let backup = self.take_backup(&call).await.map_err(of_a_read)?;
+        let Backup { endpoint, age, .. } = &backup;
+        if *age != Some(Duration::ZERO) {
             let lack = age.map_or_else(
                 || "may be of any age: that node has had no leader since its start".to_owned(),
                 |age| format!("may lack the changes of the last {}", in_words(whole_seconds_ms(age))),
@@ -78,16 +68,16 @@ impl Client {
                  Check `lockstead status`"
             );
         }
-        Ok((bytes, age))
+        Ok(backup)
     }
 
-    async fn take_backup(&self, call: &Call) -> Result<Taken, CallError> {
+    async fn take_backup(&self, call: &Call) -> Result<Backup, CallError> {
         let (began, mut backoff, mut failures) = (Instant::now(), Backoff::new(), Failures::default());
         let mut sources = self.backup_sources().await?;
         if sources.is_empty() {
             // The usual tries wait for a node that starts, and explain a wrong address or key.
             let decided = self.nodes.tries_of_a_long_call().until_decided(|_| plan(call)).await?;
-            let first = Taken::new(&decided.endpoint, decided.response)?;
+            let first = Backup::new(&decided.endpoint, decided.response)?;
             // Others may be up by now, too.
             sources = self.backup_sources().await?;
             return Ok(self.freshest_backup(&sources, call, began, &mut failures).await?.unwrap_or(first));
@@ -110,13 +100,13 @@ impl Client {
         let views = join_all(self.endpoints().iter().map(|endpoint| self.cluster_at(endpoint, time_max))).await;
         let (mut sources, mut others) = (Vec::new(), BTreeMap::new());
         for (endpoint, view) in self.endpoints().iter().zip(views) {
-            let Ok(Reply { outcome: view, body }) = view else { continue };
+            let Ok(Reply { outcome: view, .. }) = view else { continue };
             let Some(found) = view.cluster_id.clone() else { continue };
             let expected = self.nodes.router.learn_cluster(&found).to_owned();
             if found != expected {
                 return Err(CallError::OtherCluster { endpoint: endpoint.to_string(), expected, found });
             }
-            others.extend(serde_json::from_slice::<Found>(&body).unwrap_or_default().other_clusters);
+            others.extend(view.other_clusters.clone());
             sources.push((endpoint, view));
         }
         // Behind a load balancer only the nodes can see that.
@@ -141,8 +131,8 @@ impl Client {
         call: &Call,
         began: Instant,
         failures: &mut Failures,
-    ) -> Result<Option<Taken>, CallError> {
-        let mut best: Option<Taken> = None;
+    ) -> Result<Option<Backup>, CallError> {
+        let mut best: Option<Backup> = None;
         for (at, (endpoint, view)) in sources.iter().enumerate() {
             let time_left = self.config.timeout.saturating_sub(began.elapsed());
             if at > 0 && time_left.is_zero() {
@@ -153,7 +143,7 @@ impl Client {
                 continue;
             }
             let taken = match self.ask_anew(endpoint, call, time_left.max(ANSWER_GRACE)).await {
-                Ok(response) => Taken::new(endpoint, response)?,
+                Ok(response) => Backup::new(endpoint, response)?,
                 Err(failure) => {
                     failures.note(&self.nodes.router, endpoint, failure);
                     continue;
@@ -180,7 +170,7 @@ impl Client {
     }
 }
 
-impl Taken {
+impl Backup {
     fn new(endpoint: &Endpoint, response: Response) -> Result<Self, CallError> {
         if response.status != StatusCode::OK {
             return Err(refusal(endpoint, &response));

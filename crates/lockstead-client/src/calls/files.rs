@@ -5,15 +5,14 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lockstead_api::{HolderBody, LockMode, MoreDetail};
+use lockstead_api::HolderBody;
 use lockstead_core::Fence;
 use lockstead_flock::{AcquireError as Refused, AcquireOptions, FileLock, LockDir, Metadata, Owner, POLL_INTERVAL};
 use tokio::time::{Instant, sleep};
 
 use crate::host::endpoint::EndpointError;
-use crate::types::error::CallError;
-use crate::types::not_acquired::{InTheWay, NotAcquired};
-use crate::types::outcome::Held;
+use crate::types::error::{AcquireError, CallError};
+use crate::types::in_the_way::InTheWay;
 use crate::types::request::{Acquire, Wait};
 use crate::types::terms::AcquireTerms;
 
@@ -34,7 +33,7 @@ pub(crate) async fn acquire(
     directory: &Path,
     request: &Acquire,
     terms: &AcquireTerms,
-) -> Result<(String, FileLock), NotAcquired> {
+) -> Result<(String, FileLock), AcquireError> {
     terms.schedule.check()?;
     if terms.schedule.is_given() {
         return Err(unusable("a file lock keeps no record of runs: for a schedule, connect to a cluster"));
@@ -55,13 +54,14 @@ pub(crate) async fn acquire(
         AcquireOptions { wait_timeout: Duration::ZERO, owner: Owner { id: labels.join(" "), ..Owner::default() } };
     let started = Instant::now();
     loop {
-        let mut holders = Vec::new();
+        let mut first_in_the_way = None;
         for name in terms.names(request) {
             // It never blocks.
             match locks.acquire(name, options.clone()) {
                 Ok(lock) => return Ok((name.clone(), lock)),
-                Err(Refused::LockHeld { holder, .. }) if holders.is_empty() => holders.push(holder_body(&holder)),
-                Err(Refused::LockHeld { .. }) => {}
+                Err(Refused::LockHeld { holder, .. }) => {
+                    first_in_the_way.get_or_insert_with(|| InTheWay::of_file_lock(name, holder_body(&holder)));
+                }
                 Err(error) => return Err(unusable(error)),
             }
         }
@@ -70,38 +70,27 @@ pub(crate) async fn acquire(
             Wait::UpTo(length) => started.elapsed() >= length,
             Wait::Forever => false,
         };
-        if is_over {
-            let held = Held { holders, queue_len: 0, hold_off_ms: 0, is_done: false };
-            return Err(NotAcquired::Held(InTheWay::new(request, &held, MoreDetail::default())));
+        if let Some(lock) = first_in_the_way.filter(|_| is_over) {
+            return Err(AcquireError::Held(lock));
         }
         sleep(POLL_INTERVAL).await;
     }
 }
 
-fn unusable<E: fmt::Display>(why: E) -> NotAcquired {
+fn unusable<E: fmt::Display>(why: E) -> AcquireError {
     CallError::File(format!("{why}")).into()
 }
 
 /// The kernel knows neither fence nor time of a holder.
 fn holder_body(holder: &Metadata) -> HolderBody {
-    HolderBody {
-        fence: Fence(0),
-        owner: None,
-        key: None,
-        mode: LockMode::Exclusive,
-        acquired_at: holder.acquired_at.clone(),
-        expires_in_ms: 0,
-        metadata: BTreeMap::from([("process".to_owned(), holder.to_string())]),
-        cooldown: None,
-        done: false,
-    }
+    let labels = BTreeMap::from([("process".to_owned(), holder.to_string())]);
+    HolderBody::of_file_lock(Fence(0), holder.acquired_at.clone(), labels)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::calls::client::Client;
-    use crate::types::error::AcquireError;
 
     #[tokio::test]
     async fn a_guard_holds_a_lock_in_a_file_until_it_is_released() {

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use lockstead_api::{
-    ChangeJobAnswer, ChangeJobBody, DECLARE_JOB_PATH, DeclareJobAnswer, DeclareJobBody, FORGET_JOB_PATH, JOB_PATH,
-    JOBS_PATH, JobBody, JobPage, LISTED_MAX, NewerCode, PAUSE_JOB_PATH, PauseJobBody, RESET_JOB_PATH, RESUME_JOB_PATH,
+    ChangeJobAnswer, ChangeJobBody, DECLARE_JOB_PATH, DeclareJobAnswer, DeclareJobBody, ErrorCode, FORGET_JOB_PATH,
+    JOB_PATH, JOBS_PATH, JobBody, JobPage, LISTED_MAX, PAUSE_JOB_PATH, PauseJobBody, RESET_JOB_PATH, RESUME_JOB_PATH,
     ResumeJobBody,
 };
 use lockstead_core::Fence;
@@ -27,7 +27,7 @@ impl Client {
         let overdue_after = overdue_after.map(|length| unsigned_ms(length).to_string());
         match self.nodes.ask(JOB_PATH, &with_overdue_after(&[("name", name)], overdue_after.as_deref())).await {
             Ok(Reply { outcome, body }) => Ok(Reply { outcome: Some(outcome), body }),
-            Err(CallError::BadRequest(refusal)) if refusal.newer_code() == Some(NewerCode::UnknownJob) => {
+            Err(CallError::BadRequest(refusal)) if refusal.code() == ErrorCode::UnknownJob => {
                 Ok(Reply { outcome: None, body: refusal.raw })
             }
             Err(error) => Err(error),
@@ -53,7 +53,7 @@ impl Client {
     /// Clears a job's last successful period, so that it can run again. `fence` is that of its last start.
     ///
     /// # Errors
-    /// [`CallError`]; call again if the outcome is unknown. A refusal's [`crate::Refusal::newer_code`] says if the job is
+    /// [`CallError`]; call again if the outcome is unknown. A refusal's [`CallError::code`] says if the job is
     /// unknown, runs now, or has started again.
     pub async fn reset_job(&self, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
         self.change_job(RESET_JOB_PATH, name, fence).await
@@ -99,7 +99,7 @@ impl Client {
     /// Pauses a job: no run begins, and it is not overdue, until [`Client::resume_job`]. A run that has begun goes on.
     ///
     /// # Errors
-    /// [`CallError`]; it is safe to call again. A refusal's [`crate::Refusal::newer_code`] says if the job is unknown.
+    /// [`CallError`]; it is safe to call again. A refusal's [`CallError::code`] says if the job is unknown.
     pub async fn pause_job(&self, name: &str, reason: &str) -> Result<Reply<ChangeJobAnswer>, CallError> {
         let mut body = PauseJobBody::default();
         (body.name, body.reason) = (name.to_owned(), reason.to_owned());
@@ -125,7 +125,7 @@ impl Client {
         }
         let error = refused(&decided);
         let may_have_forgotten = path == FORGET_JOB_PATH && tries.outcome_was_unknown();
-        if may_have_forgotten && error.newer_code() == Some(NewerCode::UnknownJob) {
+        if may_have_forgotten && error.code() == Some(ErrorCode::UnknownJob) {
             let body = serde_json::to_vec(&ChangeJobAnswer::new(name)).unwrap_or_default();
             return Ok(Reply { outcome: (), body: body.into() });
         }

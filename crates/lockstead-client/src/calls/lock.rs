@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use futures::future::OptionFuture;
-use lockstead_api::Secret;
+use lockstead_api::{ErrorBody, Secret};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -20,7 +20,6 @@ use crate::tokens::own_holds::{OwnHolds, within_hold};
 use crate::tokens::process::{Caller, GuardRequest, Repeatable, User, is_in_its_own_way};
 use crate::tokens::standing::Ended;
 use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
-use crate::types::not_acquired::NotAcquired;
 use crate::types::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
 use crate::types::request::{Acquire, Claim, Renew, Wait};
 use crate::types::schedule::{parse_time, pass_on};
@@ -153,7 +152,7 @@ impl Lock {
     }
 
     /// Makes this a scheduled job, which succeeds at most once per period of a cron expression such as `0 3 * * *`. A
-    /// period that has succeeded is refused, also during the wait: see [`NotAcquired::already_done`]. Run the job with
+    /// period that has succeeded is refused, also during the wait: see [`AcquireError::already_done`]. Run the job with
     /// [`Lock::run_job`], or end its guard with [`Guard::done`] or [`Guard::failed`]. This starts no timer.
     ///
     /// Only for one exclusive lock, and not with [`Lock::will_keep`].
@@ -209,9 +208,9 @@ impl Lock {
     /// waiter nor a lock behind, except with a [`Lock::request_id`].
     ///
     /// # Errors
-    /// [`AcquireError`].
+    /// [`AcquireError`]. If a lock is not free, the error says which one, who holds it, and whether it is paused.
     pub async fn acquire(&self) -> Result<Guard, AcquireError> {
-        Ok(self.acquire_explained().await?)
+        self.acquire_for_user(User::Caller).await
     }
 
     /// Takes the lock, runs `work` with its fence, and releases it. If the lock is lost, `work` is dropped at its next
@@ -232,7 +231,7 @@ impl Lock {
         }
         self.check_not_pool("run can't tell the work which lock of a pool it has: use acquire")
             .map_err(AcquireError::from)?;
-        let guard = self.acquire_for_user(User::Closure).await.map_err(AcquireError::from)?;
+        let guard = self.acquire_for_user(User::Closure).await?;
         let done = tokio::select! {
             biased;
             () = guard.lost() => return Err(RunError::Lost),
@@ -250,16 +249,7 @@ impl Lock {
         if was_held { Ok(done) } else { Err(RunError::Lost) }
     }
 
-    /// As [`Lock::acquire`], with an error that says more: which of several locks is in the way, how many hold it and on
-    /// which terms, and who has done a scheduled job.
-    ///
-    /// # Errors
-    /// [`NotAcquired`].
-    pub async fn acquire_explained(&self) -> Result<Guard, NotAcquired> {
-        self.acquire_for_user(User::Caller).await
-    }
-
-    pub(crate) async fn acquire_for_user(&self, user: User) -> Result<Guard, NotAcquired> {
+    pub(crate) async fn acquire_for_user(&self, user: User) -> Result<Guard, AcquireError> {
         let origin = self.origin(user);
         if self.request.request_id.is_some() {
             // In a task, the guard of a dropped call could release the token under the next call with this id.
@@ -276,15 +266,12 @@ impl Lock {
         answer.await.unwrap_or(Ok(None))?.ok_or_else(|| CallError::shut_down().into())
     }
 
-    /// As [`Lock::acquire_explained`], for a program that may be about to exit. If `given_up` ends first, this returns
+    /// As [`Lock::acquire`], for a program that may be about to exit. If `given_up` ends first, this returns
     /// `None`, but only after it has given back a grant that raced the cancellation. Other programs can just drop the call.
     ///
     /// # Errors
-    /// [`NotAcquired`].
-    pub async fn acquire_explained_unless(
-        &self,
-        given_up: impl Future<Output = ()>,
-    ) -> Result<Option<Guard>, NotAcquired> {
+    /// [`AcquireError`].
+    pub async fn acquire_unless(&self, given_up: impl Future<Output = ()>) -> Result<Option<Guard>, AcquireError> {
         self.acquire_for(self.origin(User::Caller), given_up).await
     }
 
@@ -296,7 +283,7 @@ impl Lock {
         &self,
         Origin { caller, user, holds }: Origin,
         given_up: impl Future<Output = ()>,
-    ) -> Result<Option<Guard>, NotAcquired> {
+    ) -> Result<Option<Guard>, AcquireError> {
         let repeatable = Repeatable::of(&self.request, &self.terms);
         let mut acquire = GuardRequest {
             nodes: self.client.nodes.clone(),
@@ -335,11 +322,11 @@ impl Lock {
         let reply =
             self.client.shared.acquires.acquire_or_withdraw(&request, &terms, Taker::Guard, holds, given_up).await?;
         let Some(reply) = reply else { return Ok(None) };
-        let granted = reply.granted(&request).inspect_err(|refused| {
-            if let Some(Ok(refusal)) =
-                self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Refusal>(&reply.body))
+        let granted = reply.outcome.inspect_err(|refused| {
+            if self.is_scheduled()
+                && let Ok(ErrorBody { error, .. }) = serde_json::from_slice(&reply.body)
             {
-                pass_on(&request.name, &refusal.more.warnings);
+                pass_on(&request.name, &error.warnings);
             }
             if let Some(done) = refused.already_done() {
                 self.terms.schedule.warn_of(&request.name, done);
@@ -348,10 +335,11 @@ impl Lock {
         if terms.any_of.is_some() {
             acquire.names = vec![granted.answer.name.clone()];
         }
-        let body = self.is_scheduled().then(|| serde_json::from_slice::<lockstead_api::Granted>(&reply.body).ok());
-        let body = body.flatten().inspect(|body| pass_on(&request.name, &body.warnings));
-        let period = body.and_then(|body| parse_time(body.period.as_deref()));
-        Ok(Some(Guard::of_grant(&self.client.shared.guards, acquire, granted, (&request, &terms), period)))
+        if self.is_scheduled() {
+            pass_on(&request.name, &granted.answer.warnings);
+        }
+        let period = parse_time(granted.answer.period.as_deref());
+        Ok(Some(Guard::of_grant(&self.client.shared.guards, acquire, &granted, (&request, &terms), period)))
     }
 
     /// A client warns only once, because a task that hands its guards to other tasks does nothing wrong.
@@ -448,7 +436,7 @@ impl Lock {
                 CallError::wrong("a schedule needs a guard to report the result: use run_job or acquire").into()
             );
         }
-        Ok(self.client.acquire_with(&request, &self.terms).await?.granted(&request)?.clone())
+        self.client.acquire_with(&request, &self.terms).await?.outcome
     }
 
     /// Checks the terms, and the keep if there is one. The time that this takes is part of the request's wait.

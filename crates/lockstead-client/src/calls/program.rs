@@ -8,8 +8,8 @@ use crate::acquire::call::Taker;
 use crate::calls::client::Client;
 use crate::tokens::own_holds::OwnHolds;
 use crate::tries::json::{plan, post, read, refused};
-use crate::types::error::CallError;
-use crate::types::outcome::{AcquireOutcome, Reply};
+use crate::types::error::{AcquireError, CallError};
+use crate::types::outcome::{Granted, Reply};
 use crate::types::request::Acquire;
 use crate::types::terms::AcquireTerms;
 
@@ -21,7 +21,7 @@ impl Client {
         request: &Acquire,
         terms: &AcquireTerms,
         given_up: impl Future<Output = ()>,
-    ) -> Result<Option<Reply<AcquireOutcome>>, CallError> {
+    ) -> Result<Option<Reply<Result<Granted, AcquireError>>>, CallError> {
         terms.check(request)?;
         let holds = OwnHolds::of_bare_token(request);
         self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Command, holds, given_up).await

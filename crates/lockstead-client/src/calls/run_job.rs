@@ -8,8 +8,7 @@ use crate::calls::lock::Lock;
 use crate::guards::guard::Guard;
 use crate::tokens::own_holds::within_hold;
 use crate::tokens::process::User;
-use crate::types::error::{CallError, Unconfirmed};
-use crate::types::not_acquired::NotAcquired;
+use crate::types::error::{AcquireError, CallError, Unconfirmed};
 
 /// What the work of a scheduled job is told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,9 +24,9 @@ pub struct JobRun {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JobError<E> {
-    /// The work has not begun. [`NotAcquired::already_done`] says whether somebody else has done it.
+    /// The work has not begun. [`AcquireError::already_done`] says whether somebody else has done it.
     #[error(transparent)]
-    NotAcquired(#[from] NotAcquired),
+    NotAcquired(#[from] AcquireError),
     /// The work has failed, and may be tried again in this period.
     #[error("{0}")]
     Failed(E),
@@ -66,7 +65,7 @@ impl Lock {
         running.end(result).await
     }
 
-    pub(crate) async fn start_job(&self) -> Result<Running, NotAcquired> {
+    pub(crate) async fn start_job(&self) -> Result<Running, AcquireError> {
         let no_schedule = || CallError::wrong("run_job needs a schedule");
         if !self.is_scheduled() {
             return Err(no_schedule().into());

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use lockstead_api::{PastHold, Refusal};
+use lockstead_api::{ErrorBody, PastHold};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -83,8 +83,8 @@ impl fmt::Display for LostReason {
 impl Ended {
     /// Reads the body of a `not_holder`; `None` if the node does not know how the hold has ended.
     pub(crate) fn of(body: &[u8]) -> Option<Self> {
-        let Refusal { body, more, .. } = serde_json::from_slice(body).ok()?;
-        Some(Self { hold: more.ended?, message: body.error.message.replace(char::is_control, " ") })
+        let ErrorBody { error, .. } = serde_json::from_slice(body).ok()?;
+        Some(Self { hold: error.ended?, message: error.message.replace(char::is_control, " ") })
     }
 }
 

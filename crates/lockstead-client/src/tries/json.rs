@@ -44,7 +44,7 @@ pub(crate) fn read<T: DeserializeOwned>(decided: &Decided) -> Result<T, CallErro
     serde_json::from_slice(&decided.response.body).map_err(|error| not_understood(&decided.endpoint, error.to_string()))
 }
 
-fn not_understood(endpoint: &Endpoint, why: String) -> CallError {
+pub(crate) fn not_understood(endpoint: &Endpoint, why: String) -> CallError {
     CallError::NotUnderstood { endpoint: endpoint.to_string(), why }
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use lockstead_api::{ACQUIRE_PATH, ErrorBody, ErrorCode, NewerCode, Refusal};
+use lockstead_api::{ACQUIRE_PATH, ErrorBody, ErrorCode};
 use serde::de::DeserializeOwned;
 
 use crate::http::body::object;
@@ -23,11 +23,8 @@ pub(crate) fn failure_in(response: &Response, call: &Call, cluster: Option<&str>
         let is_usable = (has_header || cluster.is_none()) && (call.check)(&response.body);
         return (!is_usable).then(|| from_non_node(response));
     }
-    let Some(ErrorBody { error }) = object(&response.body) else { return Some(from_non_node(response)) };
-    let is_done = || object::<Refusal>(&response.body).is_some_and(|it| it.newer_code == Some(NewerCode::AlreadyDone));
-    let is_node = has_header
-        || response.status == StatusCode::CONFLICT && is_done()
-        || error.code.http_status() == response.status.as_u16() && needs_no_header(error.code);
+    let Some(ErrorBody { error, .. }) = object(&response.body) else { return Some(from_non_node(response)) };
+    let is_node = has_header || error.code.http_status() == response.status.as_u16() && needs_no_header(error.code);
     if !is_node || !(response.status.is_client_error() || response.status.is_server_error()) {
         return Some(from_non_node(response));
     }
@@ -53,8 +50,8 @@ pub(crate) fn is_json<T: DeserializeOwned>(body: &Bytes) -> bool {
 
 /// No gateway makes these codes up. The last two come without the header from a node that has not joined a cluster yet.
 fn needs_no_header(code: ErrorCode) -> bool {
-    use ErrorCode::{CatchingUp, Done, Held, NoLeader, NotHeld, NotHolder};
-    matches!(code, Held | Done | NotHolder | NotHeld | NoLeader | CatchingUp)
+    use ErrorCode::{AlreadyDone, CatchingUp, Done, Held, NoLeader, NotHeld, NotHolder};
+    matches!(code, Held | Done | AlreadyDone | NotHolder | NotHeld | NoLeader | CatchingUp)
 }
 
 fn from_non_node(response: &Response) -> Failure {

@@ -1,21 +1,32 @@
 //! The errors of the calls. Each variant says what to do next.
 
-use lockstead_api::{ErrorBody, ErrorCode, NewerCode};
+use lockstead_api::{ErrorBody, ErrorCode};
 
-use crate::types::outcome::Held;
+use crate::types::in_the_way::InTheWay;
+use crate::types::schedule::AlreadyDone;
 
 /// Why a lock was not taken.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum AcquireError {
-    /// Somebody else has it, and the wait is over: try again later, or wait for longer.
+    /// A lock is not free, and the wait is over: try again later, or wait for longer. Or a scheduled job needs no run: see
+    /// [`AcquireError::already_done`].
     #[error("{0}")]
-    Held(Held),
+    Held(InTheWay),
     /// The cluster holds as much as it may: release something, or raise the limit on every node.
     #[error("{0}")]
     LimitExceeded(String),
     /// No usable answer came.
     #[error(transparent)]
     Call(#[from] CallError),
+}
+
+impl AcquireError {
+    /// Set if the request had a schedule, and its period has succeeded already.
+    #[must_use]
+    pub fn already_done(&self) -> Option<&AlreadyDone> {
+        if let Self::Held(lock) = self { lock.already_done() } else { None }
+    }
 }
 
 /// Why a hold was not prolonged.
@@ -127,10 +138,10 @@ impl CallError {
         }
     }
 
-    /// See [`Refusal::newer_code`]; `None` if this is no refusal.
+    /// The code of a refusal; `None` if this is no refusal.
     #[must_use]
-    pub fn newer_code(&self) -> Option<NewerCode> {
-        if let Self::BadRequest(refusal) = self { refusal.newer_code() } else { None }
+    pub fn code(&self) -> Option<ErrorCode> {
+        if let Self::BadRequest(refusal) = self { Some(refusal.code()) } else { None }
     }
 
     /// The runtime ended before a task of this client did.
@@ -152,12 +163,13 @@ impl CallError {
     pub(crate) fn wrong(why: &str) -> Self {
         let body = ErrorBody::new(ErrorCode::InvalidField, why);
         let raw = serde_json::to_vec(&body).unwrap_or_default().into();
-        Self::BadRequest(Refusal { status: body.error.code.http_status(), body, raw })
+        Self::BadRequest(Refusal { status: body.http_status(), body, raw })
     }
 }
 
 /// A refusal of the request itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Refusal {
     /// The HTTP status.
     pub status: u16,
@@ -174,16 +186,10 @@ impl Refusal {
         self.body.error.code
     }
 
-    /// The code, if [`Refusal::code`] is `Unknown` and this version knows it, such as `needs_upgrade`.
-    #[must_use]
-    pub fn newer_code(&self) -> Option<NewerCode> {
-        serde_json::from_slice::<lockstead_api::Refusal>(&self.raw).ok()?.newer_code
-    }
-
     /// The message for people, with its code.
     #[must_use]
     pub fn message(&self) -> String {
-        format!("{} ({})", self.body.error.message, self.newer_code().map_or(self.code().as_str(), NewerCode::as_str))
+        format!("{} ({})", self.body.error.message, self.code())
     }
 }
 

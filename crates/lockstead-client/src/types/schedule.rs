@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use lockstead_api::{AcquireRequest, MoreDetail, PauseBody, RunBody, rfc3339};
+use lockstead_api::{AcquireRequest, ErrorDetail, PauseBody, RunBody, rfc3339};
 use lockstead_core::WallTime;
 use lockstead_core::units::in_words;
 
@@ -16,7 +16,7 @@ use crate::types::request::unsigned_ms;
 
 /// A call this far into its period was probably not started by the same schedule.
 const LATE: Duration = Duration::from_mins(5);
-/// The most warnings that this process remembers. It forgets all of them when there are more.
+/// The most warnings that this process remembers. It forgets all of them when there are error.
 const WARNED_MAX: usize = 1_024;
 
 static WARNED: PerProcess<Mutex<BTreeSet<String>>> = PerProcess::new(Mutex::default);
@@ -106,17 +106,17 @@ impl Schedule {
 
 impl JobInTheWay {
     /// `None` for a request without a schedule.
-    pub(crate) fn new(more: &MoreDetail, is_done: bool) -> Option<Self> {
-        let period = parse_time(more.period.as_deref())?;
+    pub(crate) fn new(error: &ErrorDetail, is_done: bool) -> Option<Self> {
+        let period = parse_time(error.period.as_deref())?;
         let already_done = is_done.then(|| AlreadyDone {
             period,
-            next_period: parse_time(more.next_period.as_deref()),
-            last_success: more.last_success.clone(),
-            other_schedule: more.other_schedule.clone(),
-            late: Duration::from_millis(more.late_ms.unwrap_or(0)),
-            paused: more.paused.clone(),
+            next_period: parse_time(error.next_period.as_deref()),
+            last_success: error.last_success.clone(),
+            other_schedule: error.other_schedule.clone(),
+            late: Duration::from_millis(error.late_ms.unwrap_or(0)),
+            paused: error.paused.clone(),
         });
-        Some(Self { period, holder_period: parse_time(more.holder_period.as_deref()), already_done })
+        Some(Self { period, holder_period: parse_time(error.holder_period.as_deref()), already_done })
     }
 
     /// The holder's period, if that is over: its run may hang.

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use futures::poll;
-use lockstead_client::{Acquire, AcquireOutcome, Claim, Client, ReleaseOutcome, Renew, Wait};
+use lockstead_client::{Acquire, AcquireError, Claim, Client, ReleaseOutcome, Renew, Wait};
 use serde_json::{Value, json};
 
 use crate::fake::{Asked, FakeNode, Step, error, say, until};
@@ -48,7 +48,7 @@ async fn calls_at_the_same_time_share_a_request_and_each_gets_its_own_answer() {
         tokio::join!(biased; client.acquire_with(&request, &PLAIN), client.acquire_with(&request, &PLAIN), client.release("l", "0"))
     };
     let (held, granted, released) = in_company(&client, &node, calls).await;
-    assert!(matches!(held.unwrap().outcome, AcquireOutcome::Held(_)));
+    assert!(matches!(held.unwrap().outcome, Err(AcquireError::Held(_))));
     assert_eq!(granted.unwrap().body, GRANT);
     assert_eq!(released.unwrap().outcome, ReleaseOutcome::Released);
     assert_eq!(targets(&node), ["release", "batch"]);
@@ -115,7 +115,7 @@ async fn an_operation_goes_alone_if_its_answer_has_no_room_or_its_key_is_refused
         let node = FakeNode::start(vec![say(200, &answers(&[(409, HELD), (status, &refusal)])), say(409, HELD)]).await;
         let (client, request) = (client(&[&node.endpoint]), acquire(Wait::No));
         for reply in in_company(&client, &node, join_all((0..2).map(|_| client.acquire_with(&request, &PLAIN)))).await {
-            assert!(matches!(reply.unwrap().outcome, AcquireOutcome::Held(_)));
+            assert!(matches!(reply.unwrap().outcome, Err(AcquireError::Held(_))));
         }
         assert_eq!(targets(&node), ["release", "batch", "acquire"]);
     }

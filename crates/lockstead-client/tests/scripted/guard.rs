@@ -65,7 +65,7 @@ async fn a_lock_that_is_over_is_lost_at_once_and_for_good() {
 async fn a_guard_and_an_unconfirmed_success_say_how_the_hold_has_ended() {
     let ended = json!({
         "name": "l", "fence": 7, "owner": null, "mode": "exclusive", "metadata": {}, "names": ["l"], "permits": 1,
-        "limit": 1, "acquired_at": "", "ended_at": "", "held_ms": 1, "why": "broken", "reason": "stuck",
+        "limit": 1, "acquired_at": "", "ended_at": "", "held_ms": 1, "waited_ms": 0, "why": "broken", "reason": "stuck",
     });
     let refusal = json!({"error": {"code": "not_holder", "message": "it was\nbroken", "ended": ended}}).to_string();
     let node = FakeNode::start(
@@ -178,7 +178,7 @@ async fn a_dropped_acquire_without_an_owner_is_cancelled() {
         let lock = client(&[&node.endpoint]).lock("l");
         match kind {
             "acquire" => drop_when_sent(&node, lock.acquire()).await,
-            "acquire_unless" => drop_when_sent(&node, lock.acquire_explained_unless(std::future::pending())).await,
+            "acquire_unless" => drop_when_sent(&node, lock.acquire_unless(std::future::pending())).await,
             _ => drop_when_sent(&node, lock.try_acquire()).await,
         }
         until(|| !node.cancels().is_empty()).await;

@@ -17,12 +17,12 @@ use std::time::Duration;
 use fake::{FakeNode, Step, error, error_after, nobody, say};
 use lockstead_client::api::{MemberChange, MemberRequest};
 use lockstead_client::{
-    Acquire, AcquireOutcome, AcquireTerms, CallError, Claim, Client, ClientConfig, Endpoint, Freshness, ReleaseOutcome,
+    Acquire, AcquireError, AcquireTerms, CallError, Claim, Client, ClientConfig, Endpoint, Freshness, ReleaseOutcome,
     Renew, RenewOutcome, Wait,
 };
 
 const GRANT: &str = r#"{"name":"l","token":"000102030405060708090a0b0c0d0e0f","fence":7,"ttl_ms":30000,"expires_in_ms":30000,"waited_ms":0,"renewed":false}"#;
-const HELD: &str = r#"{"error":{"code":"held","message":"m","holders":[],"queue_len":3}}"#;
+const HELD: &str = r#"{"error":{"code":"held","message":"m","queue_len":3,"name":"l","holders":[],"holder_count":0,"permits_taken":0}}"#;
 
 /// The terms of one exclusive lock.
 static PLAIN: LazyLock<AcquireTerms> = LazyLock::new(AcquireTerms::default);
@@ -49,7 +49,7 @@ async fn a_lost_answer_is_asked_for_again_with_the_same_request_id_and_the_time_
     let node = FakeNode::start(vec![Step::HangUp, error(503, "outcome_unknown"), say(200, GRANT)]).await;
     let wait = Wait::UpTo(Duration::from_secs(5));
     let reply = client(&[&node.endpoint]).acquire_with(&acquire(wait), &PLAIN).await.unwrap();
-    let AcquireOutcome::Granted(granted) = reply.outcome else { panic!("{reply:?}") };
+    let granted = reply.outcome.unwrap();
     assert_eq!(granted.answer.fence.0, 7);
     let asked = node.asked();
     assert_eq!(asked.len(), 3);
@@ -84,11 +84,10 @@ async fn held_and_limits_are_outcomes() {
     let node = FakeNode::start(vec![say(409, HELD), say(429, limit)]).await;
     let client = client(&[&node.endpoint]);
     let held = client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
-    assert!(matches!(&held.outcome, AcquireOutcome::Held(held) if held.queue_len == 3));
+    assert!(matches!(&held.outcome, Err(AcquireError::Held(held)) if held.queue_len == 3));
     assert_eq!(held.body, HELD.as_bytes());
     let limited = client.acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap().outcome;
-    let (what, message) = ("locks".to_owned(), "m".to_owned());
-    assert_eq!(limited, AcquireOutcome::LimitExceeded { what, limit: 5, current: 5, message });
+    assert_eq!(limited, Err(AcquireError::LimitExceeded("m".to_owned())));
 }
 
 #[tokio::test]
@@ -164,7 +163,7 @@ async fn a_lease_counts_from_the_try_that_was_answered() {
     let old = GRANT.replace(r#""waited_ms":0"#, r#""waited_ms":5000"#);
     let node = FakeNode::start(vec![Step::HangUp, say(200, &old)]).await;
     let reply = client(&[&node.endpoint]).acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
-    let AcquireOutcome::Granted(granted) = reply.outcome else { panic!("{reply:?}") };
+    let granted = reply.outcome.unwrap();
     let valid_for = granted.valid_for();
     assert!(valid_for <= Duration::from_millis(35_000 - 300 - 5), "{valid_for:?}");
     assert!(valid_for > Duration::from_secs(30), "{valid_for:?}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::poll;
-use lockstead_client::{Acquire, AcquireOutcome, CallError, Client, Wait};
+use lockstead_client::{Acquire, CallError, Client, Wait};
 use serde_json::{Value, json};
 use tokio::task::{JoinSet, spawn_blocking};
 
@@ -65,7 +65,7 @@ fn numbered(number: usize) -> Acquire {
 fn burst(client: &Client, requests: impl Iterator<Item = Acquire>) -> JoinSet<Result<bool, CallError>> {
     let call = |request| {
         let client = client.clone();
-        async move { Ok(matches!(client.acquire_with(&request, &PLAIN).await?.outcome, AcquireOutcome::Granted(_))) }
+        async move { Ok(client.acquire_with(&request, &PLAIN).await?.outcome.is_ok()) }
     };
     requests.map(call).collect()
 }

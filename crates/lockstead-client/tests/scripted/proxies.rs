@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lockstead_client::{AcquireOutcome, CallError, Client, Freshness, ReleaseOutcome, Wait};
+use lockstead_client::{CallError, Client, Freshness, ReleaseOutcome, Wait};
 
 use crate::fake::{FakeNode, Step, error, say, until};
 use crate::{GRANT, HELD, PLAIN, acquire, client, client_with};
@@ -69,7 +69,7 @@ async fn a_slow_link_is_no_dead_node() {
         let reply =
             client_with(&[&node.endpoint], Duration::from_mins(1)).acquire_with(&acquire(wait), &PLAIN).await.unwrap();
         assert!(node.asked().len() <= 9, "{}", node.asked().len());
-        matches!(reply.outcome, AcquireOutcome::Granted(_))
+        reply.outcome.is_ok()
     };
     let wait = Wait::UpTo(Duration::from_secs(5));
     let granted = tokio::join!(check(Wait::No, 200, GRANT), check(wait, 200, GRANT), check(Wait::No, 409, HELD));

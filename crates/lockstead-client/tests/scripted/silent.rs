@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lockstead_client::{
-    Acquire, AcquireOutcome, CallError, Claim, Freshness, ReleaseOutcome, Renew, RenewOutcome, Wait,
+    Acquire, AcquireError, CallError, Claim, Freshness, Granted, ReleaseOutcome, Renew, RenewOutcome, Wait,
 };
 use tokio::time::Instant;
 
@@ -40,7 +40,7 @@ async fn after_a_second_of_silence_the_next_node_is_asked_too_and_its_answer_cou
             let (silent, node) = pair(say(200, GRANT)).await;
             let granted =
                 client(&[&silent.endpoint, &node.endpoint]).acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
-            assert!(matches!(granted.outcome, AcquireOutcome::Granted(_)), "{granted:?}");
+            assert!(granted.outcome.is_ok(), "{granted:?}");
             silent.until_given_up(1).await;
             [silent.asked(), node.asked()].map(|asked| asked[0].body["request_id"].clone())
         },
@@ -72,7 +72,7 @@ async fn a_lock_that_a_closed_copy_may_have_got_is_cancelled() {
     let silent = FakeNode::start_hanging().await;
     let node = FakeNode::start(vec![say(409, HELD)]).await;
     let reply = client(&[&silent.endpoint, &node.endpoint]).acquire_with(&acquire(Wait::No), &PLAIN).await.unwrap();
-    assert!(matches!(reply.outcome, AcquireOutcome::Held(_)), "{reply:?}");
+    assert!(matches!(reply.outcome, Err(AcquireError::Held(_))), "{reply:?}");
     until(|| !node.cancels().is_empty()).await;
     assert_eq!(node.cancels()[0]["request_id"], silent.asked()[0].body["request_id"]);
 }
@@ -113,7 +113,7 @@ async fn after_a_late_poll_no_idle_connection_is_used() {
 }
 
 /// Makes a short wait at a node that is resumed once the call has gone on. After its `script` the node has no leader.
-async fn with_a_late_poll(script: Vec<Step>) -> Result<AcquireOutcome, CallError> {
+async fn with_a_late_poll(script: Vec<Step>) -> Result<Granted, AcquireError> {
     let node = FakeNode::start(script.into_iter().chain(no_leaders()).collect()).await;
     let client = client_with(&[&node.endpoint], Duration::from_secs(4));
     let request = acquire(Wait::UpTo(Duration::from_millis(500)));
@@ -121,7 +121,7 @@ async fn with_a_late_poll(script: Vec<Step>) -> Result<AcquireOutcome, CallError
         until(|| node.asked().len() > 1).await;
         node.resume();
     });
-    reply.map(|reply| reply.outcome)
+    reply?.outcome
 }
 
 fn no_leaders() -> impl Iterator<Item = Step> {
@@ -137,10 +137,10 @@ async fn a_late_poll_is_heard_out_while_its_call_goes_on() {
         with_a_late_poll(vec![Step::Hang]),
         with_a_late_poll(vec![Step::SayOnceResumed(409, HELD.to_owned()), slow_grant]),
     );
-    assert!(matches!(overtaken, Ok(AcquireOutcome::Granted(_))), "a late refusal closes no try: {overtaken:?}");
-    assert!(matches!(refused, Err(CallError::NoQuorum { .. })), "{refused:?}");
-    assert!(matches!(granted, Ok(AcquireOutcome::Granted(_))), "{granted:?}");
-    assert!(matches!(silent, Err(CallError::OutcomeUnknown { .. })), "{silent:?}");
+    assert!(overtaken.is_ok(), "a late refusal closes no try: {overtaken:?}");
+    assert!(matches!(refused, Err(AcquireError::Call(CallError::NoQuorum { .. }))), "{refused:?}");
+    assert!(granted.is_ok(), "{granted:?}");
+    assert!(matches!(silent, Err(AcquireError::Call(CallError::OutcomeUnknown { .. }))), "{silent:?}");
 }
 
 #[tokio::test]

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use lockstead_client::api::NewerCode;
-use lockstead_client::{AcquireError, CallError, NotAcquired};
+use lockstead_client::api::ErrorCode;
+use lockstead_client::{AcquireError, CallError};
 
 use crate::fake::{FakeNode, error, say};
 use crate::{GRANT, HELD, client};
@@ -32,22 +32,56 @@ async fn a_shared_lock_is_released_instead_of_kept() {
 #[tokio::test]
 async fn a_refusal_names_the_lock_in_the_way_and_counts_its_holders() {
     let full = r#"{"error":{"code":"held","message":"m","name":"b","holder_count":150,"permits_taken":199,"queue_len":2,
-        "holders":[{"fence":6,"mode":"shared","acquired_at":"","expires_in_ms":1,"metadata":{},"permits":2,"limit":200}]}}"#;
-    let node = FakeNode::start(vec![say(409, full), say(409, HELD)]).await;
-    let lock = client(&[&node.endpoint]).lock("a");
-    let refused = lock.clone().also("b").acquire_explained().await.unwrap_err();
+        "holders":[{"fence":6,"mode":"shared","acquired_at":"","expires_in_ms":1,"metadata":{},"done":false,
+        "names":["b"],"permits":2,"limit":200}]}}"#;
+    let node = FakeNode::start(vec![say(409, full), say(409, full)]).await;
+    let lock = client(&[&node.endpoint]).lock("a").also("b");
     let expected =
         r#""b" is not free: 150 holding, 199 of 200 permits taken, 2 waiting; the oldest holder has fence 6"#;
-    assert_eq!(refused.to_string(), expected);
-    // An older node names no lock.
-    assert!(matches!(lock.acquire_explained().await, Err(NotAcquired::Held(lock)) if lock.name == "a"));
+    for refused in [lock.acquire().await.unwrap_err(), lock.try_acquire().await.unwrap_err()] {
+        assert_eq!(refused.to_string(), expected);
+        assert!(matches!(refused, AcquireError::Held(lock) if lock.name == "b" && lock.held.holder_count == 150));
+    }
 }
 
 #[tokio::test]
-async fn a_refusal_has_its_code() {
-    let node = FakeNode::start(vec![error(409, "needs_upgrade")]).await;
-    let lock = client(&[&node.endpoint]).lock("l").shared();
-    let Err(AcquireError::Call(CallError::BadRequest(refusal))) = lock.acquire().await else { panic!("no refusal") };
-    assert_eq!(refusal.newer_code(), Some(NewerCode::NeedsUpgrade));
-    assert!(refusal.message().ends_with("(needs_upgrade)"), "{refusal:?}");
+async fn a_refusal_says_that_the_lock_is_paused() {
+    let paused = HELD.replace(r#""name""#, r#""paused":{"reason":"sale","at":"","by":null},"name""#);
+    let node = FakeNode::start(vec![say(409, &paused)]).await;
+    let Err(AcquireError::Held(lock)) = client(&[&node.endpoint]).lock("l").acquire().await else { panic!("not held") };
+    assert_eq!(lock.paused.unwrap().reason, "sale");
+}
+
+#[tokio::test]
+async fn a_refusal_without_its_name_or_counts_is_not_guessed_at() {
+    for field in [r#""name":"l","#, r#""holder_count":0,"#, r#""queue_len":3,"#] {
+        let node = FakeNode::start(vec![say(409, &HELD.replace(field, ""))]).await;
+        let refused = client(&[&node.endpoint]).lock("l").acquire().await.unwrap_err();
+        assert!(matches!(refused, AcquireError::Call(CallError::NotUnderstood { .. })), "{field} {refused:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_refusal_has_its_code_unless_only_a_newer_node_knows_that() {
+    let codes = [
+        ("needs_upgrade", ErrorCode::NeedsUpgrade),
+        ("already_done", ErrorCode::AlreadyDone),
+        ("clock_ahead", ErrorCode::ClockAhead),
+        ("job_ahead", ErrorCode::JobAhead),
+        ("other_zone", ErrorCode::OtherZone),
+        ("unknown_job", ErrorCode::UnknownJob),
+        ("job_running", ErrorCode::JobRunning),
+        ("job_started", ErrorCode::JobStarted),
+        ("invalid_prefix", ErrorCode::InvalidPrefix),
+        ("cancelled", ErrorCode::Cancelled),
+        ("superseded", ErrorCode::Superseded),
+        ("brand_new", ErrorCode::Unknown),
+    ];
+    let node = FakeNode::start(codes.iter().map(|(text, _)| error(409, text)).collect()).await;
+    let client = client(&[&node.endpoint]);
+    for (text, code) in codes {
+        let refused = client.reset_job("j", 1).await.unwrap_err();
+        assert_eq!(refused.code(), Some(code), "{text}");
+        assert_eq!(refused.to_string(), format!("m ({code})"));
+    }
 }

@@ -12,9 +12,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use lockstead_api::{BusySender, Overload, WaitingSender};
 use lockstead_core::{KeyHash, KeyName};
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use super::waiting_room::WaitingRoom;
 
@@ -28,45 +27,6 @@ const SECONDS: usize = 3;
 /// How many senders are told apart in one second. One that floods is almost surely among the first.
 const SENDERS_MAX: usize = 4_096;
 const SENDERS_SHOWN: usize = 3;
-
-/// The state of an overloaded node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-#[schemars(inline)]
-pub(crate) struct Overload {
-    /// How long requests queue at this node, in milliseconds. In each of the last three seconds, some request queued
-    /// for at least this long. The time of three disk syncs on the leader is normal, and has been subtracted. Acquires
-    /// that may wait for a lock don't count.
-    queue_delay_ms: u64,
-    /// How much of the node's limit on waiters and watches is in use, in percent. One API key may use half of that
-    /// limit. If a key has used a higher percentage of its half, that percentage is shown instead.
-    waiting_room_percent: u64,
-    /// If requests are queueing: up to three clients that sent the most requests in the last second.
-    busiest: Vec<BusySender>,
-    /// If the node is near its limit on waiters and watches: up to three clients that use the most of that limit.
-    most_waiting: Vec<WaitingSender>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-#[schemars(inline)]
-struct WaitingSender {
-    /// The client's IP address, or the proxy's if the client is behind a proxy.
-    address: String,
-    /// The name of the client's API key; null without one.
-    key: Option<String>,
-    /// How many waiters, watches and subscriptions the client has.
-    places: u64,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-#[schemars(inline)]
-struct BusySender {
-    /// The client's IP address, or the proxy's if the client is behind a proxy.
-    address: String,
-    /// The name of the client's API key; null without one.
-    key: Option<String>,
-    /// The client's request rate. Each operation of a batch counts as a request, and so does each new connection.
-    requests_per_second: u64,
-}
 
 /// The measurements of one node.
 #[derive(Debug, Default)]
@@ -113,17 +73,16 @@ impl Load {
         let delay_ms = self.delay_ms.swap(0, Ordering::Relaxed).saturating_sub(ms(SYNCS_PER_COMMIT * sync));
         self.counts_senders.store(delay_ms >= DELAY_MS_MAX, Ordering::Relaxed);
         let senders = Vec::from_iter(std::mem::take(&mut self.seconds().senders));
-        let busiest = largest(senders).map(|((address, key), requests)| BusySender {
-            address: address.to_string(),
-            key: key.and_then(&name_of),
-            requests_per_second: (requests * 1_000).div_ceil(ms(length).max(1)),
+        let busiest = largest(senders).map(|((address, key), requests)| {
+            let per_second = (requests * 1_000).div_ceil(ms(length).max(1));
+            BusySender::new(address.to_string(), key.and_then(&name_of), per_second)
         });
         let waiting_room_percent = room.percent_used();
         let is_full = waiting_room_percent >= ROOM_PERCENT_MAX;
         let most_waiting =
             largest(if is_full { room.senders() } else { Vec::new() }).map(|((address, key), places)| {
                 let key = key.as_ref().map(KeyName::as_str).map(str::to_owned);
-                WaitingSender { address: address.to_string(), key, places }
+                WaitingSender::new(address.to_string(), key, places)
             });
         let (mut busiest, most_waiting) = (busiest.collect::<Vec<_>>(), most_waiting.collect());
         let mut seconds = self.seconds();
@@ -133,7 +92,7 @@ impl Load {
         let is_late = queue_delay_ms >= DELAY_MS_MAX;
         busiest.retain(|_| is_late);
         seconds.overload =
-            (is_late || is_full).then_some(Overload { queue_delay_ms, waiting_room_percent, busiest, most_waiting });
+            (is_late || is_full).then(|| Overload::new(queue_delay_ms, waiting_room_percent, busiest, most_waiting));
         Duration::from_millis(queue_delay_ms)
     }
 
@@ -157,25 +116,23 @@ fn largest<T>(mut counts: Vec<(T, u64)>) -> impl Iterator<Item = (T, u64)> {
     counts.into_iter().take(SENDERS_SHOWN)
 }
 
-impl Overload {
-    /// The line for the log.
-    pub(super) fn in_words(&self) -> String {
-        let Self { queue_delay_ms, waiting_room_percent, busiest, most_waiting } = self;
-        let mut text = format!(
-            "this node is overloaded: requests queue for {queue_delay_ms} ms, and its waiting room is \
-             {waiting_room_percent} % full"
-        );
-        let busiest = busiest.iter().map(|it| (it.requests_per_second, &it.address, &it.key)).collect();
-        let most_waiting = most_waiting.iter().map(|it| (it.places, &it.address, &it.key)).collect::<Vec<_>>();
-        for (title, senders) in [(". Requests per second:", busiest), (". Waiting:", most_waiting)] {
-            for (number, (count, address, key)) in senders.into_iter().enumerate() {
-                let (before, key) =
-                    (if number == 0 { title } else { "," }, key.as_ref().map(|key| format!(" with key {key}")));
-                let _infallible = write!(text, "{before} {count} from {address}{}", key.unwrap_or_default());
-            }
+/// The line for the log.
+pub(super) fn in_words(overload: &Overload) -> String {
+    let Overload { queue_delay_ms, waiting_room_percent, busiest, most_waiting, .. } = overload;
+    let mut text = format!(
+        "this node is overloaded: requests queue for {queue_delay_ms} ms, and its waiting room is \
+         {waiting_room_percent} % full"
+    );
+    let busiest = busiest.iter().map(|it| (it.requests_per_second, &it.address, &it.key)).collect();
+    let most_waiting = most_waiting.iter().map(|it| (it.places, &it.address, &it.key)).collect::<Vec<_>>();
+    for (title, senders) in [(". Requests per second:", busiest), (". Waiting:", most_waiting)] {
+        for (number, (count, address, key)) in senders.into_iter().enumerate() {
+            let (before, key) =
+                (if number == 0 { title } else { "," }, key.as_ref().map(|key| format!(" with key {key}")));
+            let _infallible = write!(text, "{before} {count} from {address}{}", key.unwrap_or_default());
         }
-        text
     }
+    text
 }
 
 #[cfg(test)]
@@ -192,7 +149,7 @@ mod tests {
         load.count("::ffff:10.0.0.2".parse().unwrap(), Some(key_hash("secret")), 600);
         load.count([10, 0, 0, 2].into(), Some(key_hash("secret")), 400);
         load.end_second(Duration::from_secs(2), Duration::from_millis(10), room, |_| Some("ci".to_owned()));
-        Some(load.overload()?.in_words())
+        load.overload().as_ref().map(in_words)
     }
 
     #[test]

@@ -25,7 +25,6 @@ use tracing::warn;
 use self::audit::AuditLine;
 pub(crate) use self::audit::AuditObject;
 use self::load::Load;
-pub(crate) use self::load::Overload;
 use self::rate_limit::RateLimit;
 use self::renewal_load::{RenewalLoad, Totals};
 pub(crate) use self::waiting_room::WaitPermit;
@@ -185,7 +184,7 @@ impl<N: Locks> Gate<N> {
             pause = if is_idle { IDLE_PROBE_PAUSE } else { PROBE_PAUSE };
             metrics.queue_delay.set(delay.as_secs_f64());
             metrics.waiting_room_used.set(ratio(room_percent));
-            warn_rarely(&mut warned_at, self.load.overload().as_ref().map(Overload::in_words));
+            warn_rarely(&mut warned_at, self.load.overload().as_ref().map(load::in_words));
 
             let totals =
                 Totals { at: Instant::now(), work: self.node.leader_work(), threads_busy: workers.busy_time() };

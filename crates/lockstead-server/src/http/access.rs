@@ -11,7 +11,7 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use lockstead_api::{ErrorBody, ErrorCode, Refusal};
+use lockstead_api::{ErrorBody, ErrorCode};
 use lockstead_core::{Caller, Target, Verb};
 use lockstead_raft::Role;
 
@@ -175,15 +175,15 @@ async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(
 
 /// Names the scope that is enough for the metrics.
 fn with_metrics_scope(refused: Refused) -> Refused {
-    let mut refusal = Refusal::from(refused);
-    refusal.body.error.message += ", nor \"read:/metrics\"";
+    let mut refusal = ErrorBody::from(refused);
+    refusal.error.message += ", nor \"read:/metrics\"";
     refusal.into()
 }
 
 /// Says how to get a backup if its API key can't be checked. This node's own table won't do: the key may be revoked.
 fn with_advice(need: Need, refused: Refused) -> Refused {
-    let mut refusal = Refusal::from(refused);
-    let error = &mut refusal.body.error;
+    let mut refusal = ErrorBody::from(refused);
+    let error = &mut refusal.error;
     if need == Need::Backup && matches!(error.code, ErrorCode::NoLeader | ErrorCode::CatchingUp) {
         "this node can't check an API key without a leader. For a backup without a quorum, use the admin certificate \
          (--cert admin.pem)"

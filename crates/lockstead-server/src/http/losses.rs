@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lockstead_api::{ErrorBody, ErrorCode, PastHold, Refusal};
+use lockstead_api::{ErrorBody, ErrorCode, PastHold};
 use lockstead_core::Caller;
 use lockstead_core::events::Ending;
 use lockstead_core::units::in_words;
@@ -16,7 +16,7 @@ const CATCH_UP_TIME_MAX: Duration = Duration::from_millis(250);
 
 impl<N: Locks> Shared<N> {
     /// As [`Shared::why_not_holder_now`], once this node has applied what the leader has decided by.
-    pub(super) async fn why_not_holder(&self, by: &Caller, claim: &Claim) -> Option<Refusal> {
+    pub(super) async fn why_not_holder(&self, by: &Caller, claim: &Claim) -> Option<ErrorBody> {
         let is_behind = self.node.read_now(|table| {
             let oldest = table.holders(&claim.lock).into_iter().flat_map(|it| it.by_fence().take(100));
             oldest.filter(|hold| hold.cooldown.is_none()).any(|hold| claim.names(hold, table.keys().of_caller(by)))
@@ -28,11 +28,11 @@ impl<N: Locks> Shared<N> {
     }
 
     /// The `not_holder` that says how the hold ended. `None` if this node doesn't know, or has searched too often.
-    pub(super) fn why_not_holder_now(&self, by: &Caller, claim: &Claim) -> Option<Refusal> {
+    pub(super) fn why_not_holder_now(&self, by: &Caller, claim: &Claim) -> Option<ErrorBody> {
         if claim.has_malformed_token() {
             let message = "this is not a lock token, so nothing was changed: send the grant's token, which has 32 \
                            lower-case hex digits, and not its fence";
-            return Some(Refusal::from(ErrorBody::new(ErrorCode::NotHolder, message)));
+            return Some(ErrorBody::new(ErrorCode::NotHolder, message));
         }
         if !self.gate.may_search_history() {
             return None;
@@ -60,8 +60,8 @@ impl<N: Locks> Shared<N> {
                 format!("the work was done at {ended_at}, and the lock is kept no longer")
             }
         };
-        let mut refusal = Refusal::from(ErrorBody::new(ErrorCode::NotHolder, message));
-        refusal.more.ended = Some(Box::new(ended));
+        let mut refusal = ErrorBody::new(ErrorCode::NotHolder, message);
+        refusal.error.ended = Some(Box::new(ended));
         Some(refusal)
     }
 }

@@ -4,7 +4,7 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
-use lockstead_api::Refusal;
+use lockstead_api::ErrorBody;
 use lockstead_core::OutcomeView;
 use lockstead_raft::Reply;
 use serde::Serialize;
@@ -18,15 +18,15 @@ pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 pub(super) type HttpResult = Result<Response, Refused>;
 
 /// The status and the body of an error.
-pub(super) fn error_parts(refusal: &Refusal) -> (StatusCode, Vec<u8>) {
+pub(super) fn error_parts(refusal: &ErrorBody) -> (StatusCode, Vec<u8>) {
     (StatusCode::from_u16(refusal.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), encoded(refusal))
 }
 
 impl IntoResponse for Refused {
     fn into_response(self) -> Response {
-        let refusal = Refusal::from(self);
+        let refusal = ErrorBody::from(self);
         let (status, body) = error_parts(&refusal);
-        let retry_after = refusal.body.error.retry_after_ms.map(|ms| [(RETRY_AFTER, ms.div_ceil(1_000).max(1))]);
+        let retry_after = refusal.error.retry_after_ms.map(|ms| [(RETRY_AFTER, ms.div_ceil(1_000).max(1))]);
         // RFC 9110, section 15.5.2 requires this header, and some HTTP clients fail on a 401 without it.
         let challenge =
             (status == StatusCode::UNAUTHORIZED).then_some([(WWW_AUTHENTICATE, r#"Bearer realm="lockstead""#)]);

@@ -9,7 +9,7 @@ use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Redirect};
 use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
-use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode, LEADER_HEADER, NODE_ID_MAX, NewerCode, Refusal};
+use lockstead_api::{CLUSTER_HEADER, ErrorBody, ErrorCode, LEADER_HEADER, NODE_ID_MAX};
 use schemars::JsonSchema;
 use schemars::generate::{SchemaGenerator, SchemaSettings};
 use serde_json::{Map, Value, json};
@@ -216,26 +216,16 @@ impl Operation<'_> {
 
     /// Describes these errors, and those that any route may return.
     pub(super) fn fails_with(self, codes: &[ErrorCode]) {
-        self.may_fail_with(codes.iter().chain(&COMMON_ERRORS).map(|code| Refusal::from(*code)));
-    }
-
-    /// Describes errors with newer codes.
-    pub(super) fn also_fails_with(self, codes: &[NewerCode]) -> Self {
-        self.may_fail_with(codes.iter().map(|code| Refusal::from(*code)))
-    }
-
-    fn may_fail_with(self, examples: impl Iterator<Item = Refusal>) -> Self {
-        let schema = json!(self.schemas.subschema_for::<Refusal>());
-        for example in examples {
-            let response = &mut self.spec["responses"][example.http_status().to_string()];
-            let line = format!("`{}`: {}", example.code(), example.body.error.message);
+        let schema = json!(self.schemas.subschema_for::<ErrorBody>());
+        for &code in codes.iter().chain(&COMMON_ERRORS) {
+            let response = &mut self.spec["responses"][code.http_status().to_string()];
+            let line = format!("`{code}`: {}", code.about());
             let known = response["description"].as_str().map(|known| format!("{known}\n\n"));
             response["description"] = Value::from(known.unwrap_or_default() + &line);
             let content = &mut response["content"]["application/json"];
             content["schema"] = schema.clone();
-            content["examples"][example.code()] = json!({"value": example});
+            content["examples"][code.as_str()] = json!({"value": ErrorBody::from(code)});
         }
-        self
     }
 }
 

@@ -3,9 +3,7 @@
 
 use std::time::Duration;
 
-use lockstead_api::{
-    AcquireRequest, DeclareJobBody, ErrorBody, ErrorCode, NewerCode, REQUEST_GRACE_MS, Refusal, rfc3339,
-};
+use lockstead_api::{AcquireRequest, DeclareJobBody, ErrorBody, ErrorCode, REQUEST_GRACE_MS, rfc3339};
 use lockstead_core::jobs::{AHEAD_MS_MAX, Due, Job, JobRefusal, JobSetting};
 use lockstead_core::lease_clock::drift_of_wait_ms;
 use lockstead_core::name::ZoneName;
@@ -101,7 +99,7 @@ impl Scheduled {
         if at.0 > now.0.saturating_add(AHEAD_MS_MAX) {
             let (ahead, now) = (in_words(at.0 - now.0), rfc3339(now));
             let message = format!("the caller's clock is {ahead} ahead of this node's, which says {now}: check both");
-            return Err(Refusal::new(NewerCode::ClockAhead, message).into());
+            return Err(ErrorBody::new(ErrorCode::ClockAhead, message).into());
         }
         let period = timetable.period_at(at).map_err(refusal)?;
         let due = Due { schedule: timetable.schedule().clone(), at, period: period.begins, agreeing_zones: Vec::new() };

@@ -67,10 +67,9 @@ async fn serve_once(stream: impl AsyncRead + AsyncWrite + Unpin, why: &'static s
 fn respond(path: &str, why: &str) -> Response {
     let status = StatusCode::SERVICE_UNAVAILABLE;
     let refusal = match path {
-        "/livez" => return response::ok(&HealthAnswer { status: "live".to_owned(), reason: None, message: None }),
+        "/livez" => return response::ok(&HealthAnswer::live()),
         "/readyz" => {
-            let (reason, message) = (Some(not_ready_reason(&NotReady::NoLeader).to_owned()), Some(why.to_owned()));
-            response::json(status, &HealthAnswer { status: "not_ready".to_owned(), reason, message })
+            response::json(status, &HealthAnswer::not_ready(not_ready_reason(&NotReady::NoLeader), why.to_owned()))
         }
         _ => response::json(status, &ErrorBody::new(ErrorCode::NoLeader, why.to_owned())),
     };

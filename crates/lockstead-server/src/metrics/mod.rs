@@ -32,7 +32,6 @@ use self::disk::DiskMetrics;
 use self::jobs::JobMetrics;
 pub use self::log_lines::LogLines;
 use self::outlook::Sources;
-pub(crate) use self::outlook::Warning;
 pub use self::outlook::near_expiry;
 use self::process::ProcessMetrics;
 use self::requests::RequestMetrics;

@@ -4,13 +4,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use lockstead_api::ClusterAnswer;
+use lockstead_api::{ClusterAnswer, Warning};
 use lockstead_core::units::in_words;
 use lockstead_core::{Level, Limits, NodeId, Table};
 use lockstead_raft::Tls;
 use prometheus_client::metrics::gauge::Gauge;
-use schemars::JsonSchema;
-use serde::Serialize;
 
 use super::disk::DiskMetrics;
 use super::memory;
@@ -23,18 +21,6 @@ const NEAR_PERCENT: u64 = 80;
 const SOON_MS_MAX: u64 = 30 * 86_400_000;
 /// The most API keys that get a warning of their own.
 const KEYS_NAMED_MAX: usize = 10;
-
-/// Something that works now, but needs attention.
-#[derive(Debug, Serialize, JsonSchema)]
-#[schemars(inline)]
-pub(crate) struct Warning {
-    /// The subject of the warning: `limit`, `certificate`, `key`, `upgrade` or `pause`. Later versions may add values.
-    about: &'static str,
-    /// The answering node, or null if the warning concerns the whole cluster.
-    node: Option<NodeId>,
-    /// A human-readable explanation of the cause and of what to do.
-    message: String,
-}
 
 /// The sources of an [`Outlook`], apart from the node.
 #[derive(Clone)]
@@ -183,7 +169,7 @@ impl Outlook {
     }
 
     fn warn(&mut self, about: &'static str, node: Option<NodeId>, message: String) {
-        self.warnings.push(Warning { about, node, message });
+        self.warnings.push(Warning::new(about, node, message));
     }
 }
 

@@ -3,7 +3,7 @@
 //! A *refusal* is an error that Redis would not give. No client expects it, so it must not pass for an ordinary reply:
 //! it ends a script even under `redis.pcall`, it fails a whole transaction, and the node logs it.
 
-use lockstead_api::{ErrorCode, Refusal};
+use lockstead_api::{ErrorBody, ErrorCode};
 
 use crate::refused::Refused;
 
@@ -81,7 +81,7 @@ impl Failure {
 
     /// An error of the API, under the code that Redis has for it.
     pub(super) fn of_api(refused: impl Into<Refused>) -> Self {
-        let error = Refusal::from(refused.into()).body.error;
+        let error = ErrorBody::from(refused.into()).error;
         match error.code {
             ErrorCode::Unauthenticated => Self::Unauthenticated(error.message),
             ErrorCode::Forbidden => Self::Forbidden(error.message),

@@ -311,5 +311,9 @@ pub(crate) fn holder() -> HolderView {
 }
 
 pub(crate) fn empty_view() -> ClusterAnswer {
-    ClusterAnswer { node_id: 3, founder: Some(3), peer: "10.0.0.3:7900".to_owned(), ..ClusterAnswer::default() }
+    let mut view = ClusterAnswer::default();
+    view.node_id = 3;
+    view.founder = Some(3);
+    view.peer = "10.0.0.3:7900".into();
+    view
 }

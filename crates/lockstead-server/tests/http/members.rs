@@ -11,8 +11,10 @@ use crate::wire::{Answer, Server};
 const NOW: MembershipId = MembershipId { term: 3, index: 17 };
 
 fn reply() -> MemberAnswer {
-    let to_go = Some(ToGo { entries: 5, bytes: 600 });
-    MemberAnswer { membership: NOW, changed: true, leader: 2, to_go, warning: Some("even".to_owned()) }
+    let mut answer = MemberAnswer::new(NOW, 2);
+    answer.to_go = Some(ToGo::new(5, 600));
+    answer.warning = Some("even".to_owned());
+    answer
 }
 
 /// A server whose node answers every change so.
@@ -89,7 +91,7 @@ async fn each_refusal_has_its_code_and_says_what_helps() {
     let refusals = [
         (MemberRefusal::WouldLoseQuorum("w".into()), 409, "would_lose_quorum", ""),
         (
-            MemberRefusal::NotCaughtUp { text: "t".into(), to_go: Some(ToGo { entries: 5, bytes: 600 }) },
+            MemberRefusal::NotCaughtUp { text: "t".into(), to_go: Some(ToGo::new(5, 600)) },
             409,
             "not_caught_up",
             r#""to_go":{"entries":5,"bytes":600}"#,

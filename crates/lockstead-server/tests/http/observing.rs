@@ -69,8 +69,9 @@ async fn a_member_shows_what_is_known_of_the_others() {
     let server = Server::start(vec![]).await;
     let mut view = empty_view();
     view.cluster_id = Some(CLUSTER.to_string());
-    view.snapshot = Some(SnapshotBody { index: 5, built_at: 6, bytes: 7 });
-    view.members = vec![MemberBody { matched: Some(9), ..member(2, MemberRole::Leader, Some(true), Some(0)) }];
+    view.snapshot = Some(SnapshotBody::new(5, 6, 7));
+    view.members = vec![member(2, MemberRole::Leader, Some(true), Some(0))];
+    view.members[0].matched = Some(9);
     server.node.known.lock().unwrap().view = view;
     let body = server.get("/v1/admin/cluster").await.body;
     let member = concat!(
@@ -87,19 +88,13 @@ async fn a_member_shows_what_is_known_of_the_others() {
 }
 
 fn member(id: NodeId, role: MemberRole, reachable: Option<bool>, lag: Option<u64>) -> MemberBody {
-    MemberBody {
-        id,
-        role,
-        api: "a:1".to_owned(),
-        peer: "p:1".to_owned(),
-        incarnation: "000000000000000f".to_owned(),
-        version: "0.1.0".to_owned(),
-        starts: 4,
-        reachable,
-        last_contact_ms: None,
-        matched: None,
-        lag,
-    }
+    let mut member = MemberBody::new(id, role, "a:1".to_owned(), "p:1".to_owned());
+    member.incarnation = "000000000000000f".into();
+    member.version = "0.1.0".into();
+    member.starts = 4;
+    member.reachable = reachable;
+    member.lag = lag;
+    member
 }
 
 /// The values of the gauges that are asked of the node at each scrape.
@@ -189,7 +184,7 @@ async fn a_node_that_does_not_lead_shows_nothing_of_the_members_and_why_it_is_no
 #[tokio::test]
 async fn a_snapshot_is_taken_on_request_and_its_errors_say_what_to_do() {
     let server = Server::start(vec![]).await;
-    let taken = SnapshotAnswer { index: 5, built_at: 9, purged_to: 4, bytes: 7 };
+    let taken = SnapshotAnswer::new(SnapshotBody::new(5, 9, 7), 4);
     for (result, status, expected) in [
         (Ok(taken), 200, r#"{"index":5,"built_at":9,"purged_to":4,"bytes":7}"#),
         (Err(SnapshotError::NoLeader), 503, r#""code":"no_leader""#),

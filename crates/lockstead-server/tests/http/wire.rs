@@ -128,8 +128,8 @@ impl Answer {
 
     /// The code of an error.
     pub(crate) fn code(&self) -> String {
-        let body: lockstead_api::Refusal = serde_json::from_str(&self.body).unwrap();
+        let body: lockstead_api::ErrorBody = serde_json::from_str(&self.body).unwrap();
         assert_eq!(body.http_status(), self.status, "{self:?}");
-        body.code().to_owned()
+        body.error.code.to_string()
     }
 }

@@ -116,7 +116,7 @@ impl Caller {
                 return waiting.acquire().await;
             }
             // This is the call of `exec`. It has no task of its own.
-            let guard = waiting.acquire_explained_unless(std::future::pending()).await?;
+            let guard = waiting.acquire_unless(std::future::pending()).await?;
             Ok(guard.expect("it is never given up"))
         };
         let (number, guard) = self.call(order, wait_ms, manner, Box::pin(acquire)).await?;

@@ -139,7 +139,11 @@ impl Members {
 
     pub(super) fn reply(&self, changed: bool, to_go: Option<ToGo>) -> MemberAnswer {
         let warning = warning_about(self.node.raft.voter_ids().count());
-        MemberAnswer { membership: self.membership_id(), changed, leader: self.node.id(), to_go, warning }
+        let mut answer = MemberAnswer::new(self.membership_id(), self.node.id());
+        answer.changed = changed;
+        answer.to_go = to_go;
+        answer.warning = warning;
+        answer
     }
 
     pub(super) fn membership_id(&self) -> MembershipId {
@@ -317,7 +321,7 @@ impl Members {
         let entries = last.saturating_sub(self.matched(id).unwrap_or(0));
         let (tail_entries, tail_bytes) = self.node.log.tail_stats();
         let bytes = entries.saturating_mul(tail_bytes.checked_div(tail_entries).unwrap_or(0));
-        member(&self.node.raft, id).map(|_| ToGo { entries, bytes })
+        member(&self.node.raft, id).map(|_| ToGo::new(entries, bytes))
     }
 }
 

@@ -75,9 +75,9 @@ impl Attempts {
     /// Records a leader's answer in `term`. Returns the caller's result, or `None` if another attempt is needed.
     fn answered(&mut self, answer: PeerAnswer, term: u64) -> Option<Result<MemberAnswer, MemberError>> {
         match answer {
-            PeerAnswer::Changed(reply) => {
-                let changed = reply.changed || self.is_begun();
-                return Some(Ok(MemberAnswer { changed, ..reply }));
+            PeerAnswer::Changed(mut reply) => {
+                reply.changed |= self.is_begun();
+                return Some(Ok(reply));
             }
             PeerAnswer::Refused(why) => return self.refused(why, term).map(Err),
             PeerAnswer::NoQuorum if !self.is_begun() => return Some(Err(MemberError::NoLeader)),
@@ -124,7 +124,7 @@ impl Members {
         let _may_have_lost_its_term = told.await;
         self.until_shown(leader.id, ends).await?;
         let membership = self.membership_id();
-        Ok(MemberAnswer { membership, changed: true, leader: leader.id, to_go: None, warning: None })
+        Ok(MemberAnswer::new(membership, leader.id))
     }
 
     /// Returns the reply. If the request was for a new leader, it first waits until this node sees that leader.
@@ -159,7 +159,9 @@ mod tests {
 
     fn done(changed: bool) -> PeerAnswer {
         let membership = MembershipId { term: 4, index: 9 };
-        PeerAnswer::Changed(MemberAnswer { membership, changed, leader: 2, to_go: None, warning: None })
+        let mut answer = MemberAnswer::new(membership, 2);
+        answer.changed = changed;
+        PeerAnswer::Changed(answer)
     }
 
     fn membership_changed() -> MemberRefusal {

@@ -44,12 +44,7 @@ impl Snapshots {
             timeout_at(ends, self.build_snapshot(upto, applied)).await.map_err(|_| SnapshotError::NotInTime)??;
         self.purge_to(snapshot_index, ends).await;
         let snapshot = self.node.machine.with(Machine::snapshot_view).ok_or(SnapshotError::NotInTime)?;
-        Ok(SnapshotAnswer {
-            index: snapshot.index,
-            built_at: snapshot.built_at,
-            purged_to: self.node.log.purged().map_or(0, |purged| purged.index()),
-            bytes: snapshot.bytes,
-        })
+        Ok(SnapshotAnswer::new(snapshot, self.node.log.purged().map_or(0, |purged| purged.index())))
     }
 
     /// Asks the leader, on this node or another, to restate every live record.

@@ -24,19 +24,15 @@ impl PeerView {
             };
             let last_answer = if id == self.me { Some(Duration::ZERO) } else { self.last_answer_age(id, own) };
             let matched = matched(id, raft);
-            MemberBody {
-                id,
-                role,
-                api: member.api.clone(),
-                peer: member.peer.clone(),
-                incarnation: member.incarnation.to_string(),
-                version: member.version.clone(),
-                starts: member.starts,
-                reachable: self.is_reachable(id, own),
-                last_contact_ms: last_answer.map(millis),
-                matched,
-                lag: matched.map(|matched| raft.last_log_index.unwrap_or(0).saturating_sub(matched)),
-            }
+            let mut shown = MemberBody::new(id, role, member.api.clone(), member.peer.clone());
+            shown.incarnation = member.incarnation.to_string();
+            shown.version.clone_from(&member.version);
+            shown.starts = member.starts;
+            shown.reachable = self.is_reachable(id, own);
+            shown.last_contact_ms = last_answer.map(millis);
+            shown.matched = matched;
+            shown.lag = matched.map(|matched| raft.last_log_index.unwrap_or(0).saturating_sub(matched));
+            shown
         };
         raft.membership_config.nodes().map(show).collect()
     }

@@ -206,7 +206,7 @@ impl Machine {
     pub(crate) fn snapshot_view(&self) -> Option<SnapshotBody> {
         let snapshot = self.snapshot.as_ref()?;
         let index = self.snapshot_log_id()?.index();
-        Some(SnapshotBody { index, built_at: self.snapshot_built_at, bytes: snapshot.file_bytes })
+        Some(SnapshotBody::new(index, self.snapshot_built_at, snapshot.file_bytes))
     }
 
     fn snapshot_log_id(&self) -> Option<LogId> {

@@ -550,8 +550,10 @@ fn changes_of_the_membership_lie_in_these_bytes() {
 
 #[test]
 fn answers_about_the_membership_lie_in_these_bytes() {
-    let (membership, to_go) = (MembershipId { term: 3, index: 258 }, Some(ToGo { entries: 5, bytes: 6 }));
-    let reply = MemberAnswer { membership, changed: true, leader: 2, to_go, warning: Some(no()) };
+    let (membership, to_go) = (MembershipId { term: 3, index: 258 }, Some(ToGo::new(5, 6)));
+    let mut reply = MemberAnswer::new(membership, 2);
+    reply.to_go = to_go;
+    reply.warning = Some(no());
     check_equal(&PeerAnswer::Changed(reply), &format!("01 {MEMBERSHIP} 01 02 01 05 06 01 {TEXT}"));
     let misaddressed = |kind| MemberRefusal::AddressDiffers { id: 4, kind, advertised: no() };
     for (refusal, body) in [

@@ -38,18 +38,13 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
 }
 
 async fn livez() -> Response {
-    response::ok(&health("live"))
+    response::ok(&HealthAnswer::live())
 }
 
 async fn readyz<N: Admin>(State(shared): State<Arc<Shared<N>>>) -> Response {
-    let Err(not_ready) = shared.node.readiness() else { return response::ok(&health("ready")) };
-    let (reason, message) = (not_ready_reason(&not_ready).to_owned(), not_ready.to_string());
-    let health = HealthAnswer { reason: Some(reason), message: Some(message), ..health("not_ready") };
+    let Err(not_ready) = shared.node.readiness() else { return response::ok(&HealthAnswer::ready()) };
+    let health = HealthAnswer::not_ready(not_ready_reason(&not_ready), not_ready.to_string());
     ([(RETRY_AFTER, "1")], response::json(StatusCode::SERVICE_UNAVAILABLE, &health)).into_response()
-}
-
-fn health(status: &str) -> HealthAnswer {
-    HealthAnswer { status: status.to_owned(), reason: None, message: None }
 }
 
 async fn metrics<N: Node>(State(shared): State<Arc<Shared<N>>>) -> Response {

@@ -9,8 +9,8 @@ use axum::http::Method;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use lockstead_api::{
-    ErrorCode, HISTORY_PATH, HistoryQuery, LISTED_MAX, LockHistory, NewerCode, PastHold, WATCH_PATH, WatchQuery,
-    WatchState, WatchedHold,
+    ErrorCode, HISTORY_PATH, HistoryQuery, LISTED_MAX, LockHistory, PastHold, WATCH_PATH, WatchQuery, WatchState,
+    WatchedHold,
 };
 use lockstead_core::events::Watched;
 use lockstead_core::history::Search;
@@ -50,8 +50,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
         .takes_parameter("query", "after", "Resume after the event with this id.", &text)
         .takes_parameter("header", LAST_EVENT_ID, "The same as `after`. If you give both, this header is used.", &text)
         .responds_as(EVENT_STREAM, &json!({"schema": text, "x-event-data": data}))
-        .also_fails_with(&[NewerCode::InvalidPrefix])
-        .fails_with(&[ErrorCode::InvalidName, ErrorCode::Overloaded]);
+        .fails_with(&[ErrorCode::InvalidPrefix, ErrorCode::InvalidName, ErrorCode::Overloaded]);
     let limit = json!({"type": "integer", "minimum": 1, "maximum": LISTED_MAX, "default": 100});
     routes
         .add(Need::Key, Method::GET, HISTORY_PATH, "Say who held a lock, and how each hold ended.", get(history::<N>))

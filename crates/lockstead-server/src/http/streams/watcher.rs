@@ -11,8 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_api::{
-    ErrorBody, ErrorCode, EventId, NewerCode, Refusal, WATCH_BEAT_MS, WATCHED_BYTES_MAX, WATCHED_MAX, WatchQuery,
-    WatchedHold,
+    ErrorBody, ErrorCode, EventId, WATCH_BEAT_MS, WATCHED_BYTES_MAX, WATCHED_MAX, WatchQuery, WatchedHold,
 };
 use lockstead_core::events::{Position, Watched};
 use lockstead_core::{Caller, ClusterId, HolderView, Table, Target, Verb};
@@ -115,7 +114,7 @@ impl<N: Node> Watcher<N> {
             return None;
         }
         let mut chunk = b"event: end\ndata: ".to_vec();
-        write_json(&mut chunk, &Refusal::from(refused));
+        write_json(&mut chunk, &ErrorBody::from(refused));
         chunk.extend(b"\n\n");
         Some(chunk)
     }
@@ -207,7 +206,7 @@ impl<N: Node> Watcher<N> {
         table: &Table,
         feed: &Feed,
         permit: Option<OwnedSemaphorePermit>,
-    ) -> Result<Step, Refusal> {
+    ) -> Result<Step, ErrorBody> {
         let watched = self.cursor.watched();
         if permit.is_none() && watched.holds(table).nth(SMALL_STATE_MAX).is_some() {
             return Ok(Step::AwaitPermit);
@@ -265,12 +264,12 @@ fn target_of(watched: &Watched) -> Target<'_> {
 }
 
 /// The number of holds in a state. Fails if the state would be too large.
-fn count_holds(watched: &Watched, table: &Table) -> Result<usize, Refusal> {
+fn count_holds(watched: &Watched, table: &Table) -> Result<usize, ErrorBody> {
     let (mut count, mut bytes) = (0, 0);
     for (_, hold) in watched.holds(table) {
         (count, bytes) = (count + 1, bytes + hold.memory_bytes());
         if count > WATCHED_MAX || bytes > WATCHED_BYTES_MAX {
-            return Err(NewerCode::InvalidPrefix.into());
+            return Err(ErrorCode::InvalidPrefix.into());
         }
     }
     Ok(count)

@@ -73,7 +73,7 @@ impl Judge {
                 had_trouble
             }
             AcquireError::Call(CallError::OutcomeUnknown { .. }) => had_trouble,
-            AcquireError::Call(_) | AcquireError::LimitExceeded(_) => false,
+            _ => false,
         };
         if !is_true {
             self.blame(Rule::Served, serial, &format!("fails after {took_ms} ms without a reason: {error}"));
