@@ -49,29 +49,10 @@ fn an_option_wins_over_the_file() {
     let file = file("election_ms = 200\ntick_ms = 70\nbootstrap = true\njoin = ['h:1']\npeer_route = ['2=h:9']");
     let path = file.path().to_str().unwrap();
     let node = load(&["--config", path, "--election-ms", "500", "--join", "a:1,b:2"]).unwrap();
-    assert_eq!((node.options.election_ms(), node.options.tick_ms), (500, 70));
+    assert_eq!((node.options.election_ms, node.options.tick_ms), (500, 70));
     assert_eq!(node.start_mode, StartMode::Found(vec!["a:1".parse().unwrap(), "b:2".parse().unwrap()]));
     assert_eq!(node.options.peer_route, [(2, "h:9".to_owned())]);
     assert!(matches!(load(&["--config", path, "--bootstrap=false"]).unwrap().start_mode, StartMode::Join(..)));
-}
-
-#[test]
-fn the_timing_options_of_the_first_release_make_no_timer_shorter_than_it_was() {
-    let check = |line: &[&str], expected_ms: u64| {
-        let options = load(line).unwrap().options;
-        assert_eq!(options.election_ms(), expected_ms, "{line:?}");
-        options.warning()
-    };
-    check(&[], 300);
-    check(&["--heartbeat-ms", "50"], 600);
-    check(&["--heartbeat-ms", "140"], 840);
-    check(&["--election-min-ms", "290"], 870);
-    check(&["--election-min-ms", "10", "--election-max-ms", "20"], 60);
-    let file = file("heartbeat_ms = 100\nelection_min_ms = 500\nelection_max_ms = 1000");
-    let path = file.path().to_str().unwrap();
-    assert_eq!(check(&["--config", path], 2_000), None);
-    assert!(check(&["--config", path, "--election-ms", "400"], 400).unwrap().contains("are ignored"));
-    check_refused(&["--heartbeat-ms", "-1"], &["--heartbeat-ms", "5 to 10000"]);
 }
 
 #[test]

@@ -111,9 +111,21 @@ fn without_latches(mut recorded: Value) -> Value {
     recorded
 }
 
+/// Replaces the three timing options of the first release by `--election-ms`, as the changelog tells its users to. Its
+/// nodes have them as flags, as variables and in a file.
+fn with_election_ms(mut recorded: Value, home: &Path) -> Value {
+    let flags = recorded["nodes"][0]["options"].as_array_mut().unwrap();
+    flags.retain(|flag| !flag.as_str().unwrap().contains("-ms="));
+    flags.push(json!("--election-ms=1500"));
+    recorded["nodes"][1]["variables"] = json!({"LOCKSTEAD_ELECTION_MS": "1500"});
+    std::fs::write(home.join("3.toml"), "election_ms = 1500\n").unwrap();
+    recorded
+}
+
 impl Restarted {
     fn start(release: Release) -> Self {
         let (home, recorded) = (release.unpack(), release.recorded());
+        let recorded = if release == RELEASES[0] { with_election_ms(recorded, home.path()) } else { recorded };
         let old = recorded["nodes"].as_array().unwrap();
         let peers: Vec<_> = old.iter().map(|_| free_address()).collect();
         let mut nodes: Vec<_> = old.iter().zip(&peers).map(|(old, peer)| node(old, *peer, home.path())).collect();
