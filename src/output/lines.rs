@@ -109,8 +109,7 @@ fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
         } else if is_last && counts.lost.get() > reported {
             let lost = counts.lost.get() - reported;
             reported += lost;
-            // The target is the one that released versions log, and that operators filter by.
-            tracing::warn!(target: "lockstead::lines", lost, "log lines were dropped because they could not be written");
+            tracing::warn!(lost, "log lines were dropped because they could not be written");
         }
     }
 }

@@ -42,8 +42,10 @@ pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {
 /// Starts logging for a subcommand that is a client. It shows only warnings, such as why a request takes long.
 pub(crate) fn start_for_a_client() {
     // `exec` says by itself that its lock is lost, or that its schedule looks wrong.
-    let filter =
-        EnvFilter::new("warn,lockstead_client::hold=off,lockstead_client::renewer=off,lockstead_client::schedule=off");
+    let filter = EnvFilter::new(
+        "warn,lockstead_client::guards::hold=off,lockstead_client::guards::renewer=off,\
+         lockstead_client::types::schedule=off",
+    );
     to_stderr(filter).without_time().with_target(false).with_writer(|| Wrapping).init();
 }
 

@@ -11,9 +11,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use super::processes::own_status;
 use crate::output::{Exit, Failure};
 
-/// The target that released versions log, and that operators filter by.
-const LOG_TARGET: &str = "lockstead::signals";
-
 /// A set of signals that are caught from the moment when this value is made.
 pub(crate) struct Signals(Vec<(Number, Signal)>);
 
@@ -66,9 +63,9 @@ pub(crate) fn catch_for_a_node(tls: Option<Tls>) -> Result<(), Failure> {
             if let Some(tls) = &tls {
                 tls.reload();
                 let result = if tls.has_refused_files() { "can't be used, see the last error" } else { "are in use" };
-                tracing::info!(target: LOG_TARGET, "SIGHUP: the certificates on disk {result}. New options need a restart");
+                tracing::info!("SIGHUP: the certificates on disk {result}. New options need a restart");
             } else {
-                tracing::info!(target: LOG_TARGET, "SIGHUP is ignored: new options need a restart");
+                tracing::info!("SIGHUP is ignored: new options need a restart");
             }
         }
     });

@@ -12,9 +12,6 @@
 //! Both servers use the node through the traits in `node`. `outcome` and `refused` turn its replies into the API's
 //! bodies and errors.
 //!
-//! A node prints the target of each log line, and operators filter by it. So a log line whose file has moved names the
-//! target that it was released with.
-//!
 //! This crate is internal to the `lockstead` program. Any name in it may change.
 //!
 //! Invariants:

@@ -127,6 +127,7 @@ fn a_lost_lock_is_explained_and_the_reason_stays_text() {
     let job = r#""$0" break L --fence "$LOCKSTEAD_FENCE" --reason "$1" --holder-is-dead 2>/dev/null"#;
     let ran = run(&apis, &["exec", "L", "--", "sh", "-c", job, LOCKSTEAD, "oops\x1b[2J"]).must_exit(76);
     must_contain(&ran.stderr, &[r#""L" was broken: oops\u{1b}[2J (at "#]);
+    assert_eq!(ran.stderr.matches("oops").count(), 1, "the client must not log the loss too: {ran:?}");
 
     let grant = apis[0].acquire(&json!({"name": "M"})).unwrap().must_be_ok().body.clone();
     let (token, fence) = (grant["token"].as_str().unwrap(), &grant["fence"]);

@@ -64,7 +64,8 @@ impl Client {
                 || "may be of any age: that node has had no leader since its start".to_owned(),
                 |age| format!("may lack the changes of the last {}", in_words(whole_seconds_ms(age))),
             );
-            tracing::warn!(target: "lockstead_client::backup", "no node could confirm that it is up to date. The backup is the state of {endpoint}, which {lack}. \
+            tracing::warn!(
+                "no node could confirm that it is up to date. The backup is the state of {endpoint}, which {lack}. \
                  Check `lockstead status`"
             );
         }
@@ -111,7 +112,8 @@ impl Client {
         }
         // Behind a load balancer only the nodes can see that.
         if let Some((address, other)) = others.first_key_value() {
-            tracing::warn!(target: "lockstead_client::backup", "there are separate clusters: {address:?} in the nodes' --join belongs to cluster {other:?}, which is \
+            tracing::warn!(
+                "there are separate clusters: {address:?} in the nodes' --join belongs to cluster {other:?}, which is \
                  not in this backup. Check `lockstead status`"
             );
         }

@@ -239,12 +239,12 @@ impl Lock {
         };
         let was_held = guard.is_held();
         if let Some(length) = self.keep.filter(|_| was_held) {
-            let warn = |error: &ReleaseError| tracing::warn!(target: "lockstead_client::lock", "the lock {:?} can't be kept: {error}", self.request.name);
+            let warn = |error: &ReleaseError| tracing::warn!("the lock {:?} can't be kept: {error}", self.request.name);
             return guard.keep(length).await.inspect_err(warn).map(|()| done).map_err(|_| RunError::Lost);
         }
         // A caller that got an error might do the work twice.
         if let Err(ReleaseError::Call(error)) = guard.release().await {
-            tracing::warn!(target: "lockstead_client::lock", "the work is done, but the lock {:?} is not released yet: {error}", self.request.name);
+            tracing::warn!("the work is done, but the lock {:?} is not released yet: {error}", self.request.name);
         }
         if was_held { Ok(done) } else { Err(RunError::Lost) }
     }
@@ -351,7 +351,8 @@ impl Lock {
             && (self.terms.any_of.is_none() || acquire.names.iter().all(|name| is_in_its_own_way(acquire, name)))
         {
             has_warned.store(true, Ordering::Relaxed);
-            tracing::warn!(target: "lockstead_client::lock", "this task has taken the lock {name:?} already, so it waits for itself unless it has passed that guard on"
+            tracing::warn!(
+                "this task has taken the lock {name:?} already, so it waits for itself unless it has passed that guard on"
             );
         }
     }
@@ -417,7 +418,7 @@ impl Lock {
     /// Logs the reason in the body of a `not_holder`, because the errors have no room for it.
     fn warn_of_loss(&self, body: &[u8]) {
         if let Some(ended) = Ended::of(body) {
-            tracing::warn!(target: "lockstead_client::lock", "the lock {:?} was lost: {}", self.request.name, ended.message);
+            tracing::warn!("the lock {:?} was lost: {}", self.request.name, ended.message);
         }
     }
 

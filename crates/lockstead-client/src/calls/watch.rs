@@ -263,7 +263,7 @@ impl Watch {
                     }
                 }
                 Err(Break::Ended(why)) => {
-                    tracing::debug!(target: "lockstead_client::watch", "a watch moves to another node: {why}");
+                    tracing::debug!("a watch moves to another node: {why}");
                     self.tries_in_vain += usize::from(!stream.has_delivered);
                     if stream.opened.elapsed() >= STEADY_AFTER {
                         self.backoff = Backoff::new();
@@ -271,7 +271,7 @@ impl Watch {
                     // A node sends a block at once, so a stream that stays empty is held back on its way.
                     if !stream.has_delivered && stream.opened.elapsed() >= SILENCE_MAX {
                         let why = format!("{}: the stream opened, but sent no events: {BUFFERING}", self.endpoint());
-                        tracing::warn!(target: "lockstead_client::watch", "{why}; still trying");
+                        tracing::warn!("{why}; still trying");
                         self.client.nodes.router.set_last_failure(why);
                     } else {
                         self.client.nodes.router.set_last_failure(why);

@@ -197,7 +197,7 @@ impl Hold {
                 }
                 if router.may_warn() {
                     let message = format!("the lock {:?} can't be renewed: {error}", self.name);
-                    log::warn_later(move || tracing::warn!(target: "lockstead_client::hold", "{message}"));
+                    log::warn_later(move || tracing::warn!("{message}"));
                 }
                 return self.silence();
             }
@@ -237,7 +237,7 @@ impl Hold {
         // The error has no room for the reason.
         if let Some(account) = self.standing().account().filter(|_| ended.is_err() && !was_explained) {
             let message = format!("the lock {:?} was lost: {}", self.name, account.message);
-            log::warn_later(move || tracing::warn!(target: "lockstead_client::hold", "{message}"));
+            log::warn_later(move || tracing::warn!("{message}"));
         }
         ended
     }

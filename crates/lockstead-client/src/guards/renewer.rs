@@ -145,7 +145,7 @@ impl Queue {
             let (reason, account) = (hold.standing().reason(), hold.standing().account());
             let why = account.map_or_else(|| reason.to_string(), |ended| ended.message.clone());
             let message = format!("the lock {:?} is lost: {why}", hold.name);
-            log::warn_later(move || tracing::warn!(target: "lockstead_client::renewer", "{message}"));
+            log::warn_later(move || tracing::warn!("{message}"));
             return;
         }
         let due_in = left.saturating_sub(hold.ttl * 3 / 4).max(pause);

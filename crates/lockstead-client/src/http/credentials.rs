@@ -118,7 +118,8 @@ impl Credentials {
             Some(file) => {
                 let (chain, private) = own_chain(file, config.crypto_provider())?;
                 if key.is_none() && !has_role(&chain[0]) {
-                    tracing::warn!(target: "lockstead_client::credentials", "{} gives no rights: it lacks the subject alternative name admin.lockstead. A common name \
+                    tracing::warn!(
+                        "{} gives no rights: it lacks the subject alternative name admin.lockstead. A common name \
                          (CN) does not count",
                         file.display()
                     );
@@ -141,7 +142,7 @@ impl Credentials {
         let key = value_of("LOCKSTEAD_KEY").map(|key| Key::Secret(Secret::from(&*key.to_string_lossy())));
         let mut file = value_of("LOCKSTEAD_KEY_FILE").map(PathBuf::from);
         if !nodes.iter().any(Endpoint::is_tls) && file.take().is_some() {
-            tracing::warn!(target: "lockstead_client::credentials", "LOCKSTEAD_KEY_FILE is ignored: keys are for https:// addresses only");
+            tracing::warn!("LOCKSTEAD_KEY_FILE is ignored: keys are for https:// addresses only");
         }
         Self::read(nodes, value_of("LOCKSTEAD_CA").as_deref().map(Path::new), None, key.or(file.map(Key::File)))
     }

@@ -106,7 +106,7 @@ impl Failures {
 
     fn set_last(&mut self, router: &Router, endpoint: &Endpoint, failure: Failure) {
         let message = format!("{endpoint}: {}", failure.why());
-        log::debug_later(move || tracing::debug!(target: "lockstead_client::failures", "{message}"));
+        log::debug_later(move || tracing::debug!("{message}"));
         match self.last.iter_mut().find(|(known, _)| known == endpoint) {
             Some((_, last)) => *last = failure,
             None => self.last.push((endpoint.clone(), failure)),
@@ -140,7 +140,7 @@ impl Failures {
             self.has_warned = true;
             if router.may_warn() {
                 let message = format!("{}; still trying", self.last());
-                log::warn_later(move || tracing::warn!(target: "lockstead_client::failures", "{message}"));
+                log::warn_later(move || tracing::warn!("{message}"));
             }
         }
     }

@@ -134,7 +134,7 @@ impl Transport<'_> {
                 }
                 _ => {
                     let message = format!("no node answers at the leader's address {hint}, so it is not used");
-                    log::debug_later(move || tracing::debug!(target: "lockstead_client::transport", "{message}"));
+                    log::debug_later(move || tracing::debug!("{message}"));
                 }
             }
         });

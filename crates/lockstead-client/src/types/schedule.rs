@@ -95,11 +95,11 @@ impl Schedule {
     /// Warns of a refusal that is probably the result of a mistake.
     pub(crate) fn warn_of(&self, name: &str, done: &AlreadyDone) {
         if let Some(other) = &done.other_schedule {
-            tracing::warn!(target: "lockstead_client::schedule", "the job {name:?} last ran with another schedule, {other:?}: give all hosts the same one");
+            tracing::warn!("the job {name:?} last ran with another schedule, {other:?}: give all hosts the same one");
         }
         if done.is_late() && self.at.is_none() {
             let late = in_words(unsigned_ms(done.late));
-            tracing::warn!(target: "lockstead_client::schedule", "the job {name:?} was started {late} into its period: does its timer match its schedule?");
+            tracing::warn!("the job {name:?} was started {late} into its period: does its timer match its schedule?");
         }
     }
 }
@@ -157,7 +157,7 @@ pub(crate) fn pass_on(name: &str, warnings: &[String]) {
             warned.clear();
         }
         if warned.insert(message.clone()) {
-            tracing::warn!(target: "lockstead_client::schedule", "{message}");
+            tracing::warn!("{message}");
         }
     }
 }

@@ -88,7 +88,7 @@ async fn drive<T, S>(
     poll_fn(|cx| {
         loop {
             if let Poll::Ready(result) = Pin::new(&mut *connection).poll(cx) {
-                debug!(target: "lockstead_server::connection", ?result, "connection ended");
+                debug!(?result, "connection ended");
                 if result.is_err() {
                     // hyper may have refused a request by itself, with 400 or 431.
                     timeouts.activity.note_unread_input();

@@ -181,7 +181,7 @@ pub(crate) async fn open_socket<'a>(
             let ended = handle.close.run_until_cancelled(handshake).await?.ok()?;
             let (stream, role) = ended
                 .inspect_err(|error| {
-                    debug!(target: "lockstead_server::socket", %error, "the TLS handshake failed");
+                    debug!(%error, "the TLS handshake failed");
                     // In TLS 1.3, a client sends its request before it learns that its certificate was refused.
                     handle.activity.note_unread_input();
                 })
