@@ -1,6 +1,6 @@
 //! Terminals: whether a person reads the output, how wide it may be, and whether it has colour.
 //!
-//! Scripts parse what released versions print on a pipe. So a layout for people is used only if there is a [`Screen`].
+//! Scripts parse what the commands print on a pipe. So a layout for people is used only if there is a [`Screen`].
 
 use std::env;
 use std::io::{self, IsTerminal};
@@ -38,7 +38,7 @@ pub(crate) enum Tone {
 pub(crate) enum Reader {
     /// Somebody at a terminal.
     Person,
-    /// A pipe or a file, which gets the wording of the released versions.
+    /// A pipe or a file, whose wording must stay, because scripts parse it.
     Script,
 }
 

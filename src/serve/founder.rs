@@ -4,8 +4,7 @@
 //! That node founds the cluster once all others in its list name it, and they join it.
 //!
 //! - If all nodes have `--bootstrap` and the whole list, each names the lowest id.
-//! - If only one has `--bootstrap`, as in the first release, it names itself, and the others name it. Its list may lack
-//!   its own address.
+//! - If only one has `--bootstrap`, it names itself, and the others name it. Its list may lack its own address.
 //!
 //! Invariant: founders never make two clusters that both grant locks, even if some lists lack a node. (Lists without a
 //! common node do make two.) A node names one founder at a time, a founder needs all others in its list to name it, and

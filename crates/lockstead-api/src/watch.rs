@@ -90,7 +90,7 @@ impl WatchedHold {
     #[must_use]
     pub fn event_of(change: Change) -> &'static str {
         match change {
-            // Released clients skip kinds that they don't know, and get `renewed` only if they ask.
+            // Every watcher must learn of new labels, and only those that ask for it get `renewed`.
             Change::Held | Change::Relabelled => "held",
             Change::Renewed => "renewed",
             Change::Done => "done",

@@ -202,7 +202,7 @@ fn a_host_with_a_wrong_guess_takes_its_own_record_over_and_no_other() {
 
     succeed(&api, &run("K", "Europe/Berlin", None, Some(LONG_AGO)));
     api.acquire(&run("K", "Etc/UTC", Some("JST-9"), None)).unwrap().must_be(409, "other_zone");
-    // An older client has just run this period, and has counted it in UTC.
+    // A client that sends no rule has just run this period, and has counted it in UTC.
     succeed(&api, &run("L", "Etc/UTC", None, Some(LONG_AGO)));
     declare(&api, &json!({"name": "L", "schedule": "0 3 1 1 *", "zone": "Etc/UTC", "zone_rule": "JST-9"})).must_be_ok();
     assert_eq!(job(&api, "L")["zone"], "Etc/UTC");

@@ -48,8 +48,8 @@ pub(crate) fn not_understood(endpoint: &Endpoint, why: String) -> CallError {
     CallError::NotUnderstood { endpoint: endpoint.to_string(), why }
 }
 
-/// A read changes nothing, so there is no outcome to be unknown. Released programs expect [`CallError::NoQuorum`] here,
-/// so its message must not claim that the leader is missing.
+/// A read changes nothing, so there is no outcome to be unknown. It gets [`CallError::NoQuorum`], which says that
+/// nothing was changed. So that error's message must not claim that the leader is missing.
 pub(crate) fn of_a_read(error: CallError) -> CallError {
     match error {
         CallError::OutcomeUnknown { last, .. } => CallError::NoQuorum { last },

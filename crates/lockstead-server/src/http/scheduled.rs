@@ -169,7 +169,7 @@ fn agreement(of_record: &ZoneName, timetable: &Timetable, period: Period, at: Wa
         let same = of_record.period_at_local_time_of(timetable, period.begins)?;
         return Some(if same.begins < period.begins { Agreement::BeginsEarlier(same) } else { Agreement::AsAsked });
     }
-    // The record may have the zone that this host names wrongly: an older client of such a host has made it.
+    // The record may have the zone that this host names wrongly: 0.2.0 stored such records, and they last.
     (is_same || in_zone(timetable.wrong_guess()?)?.period_at(at) == Ok(its_period)).then_some(Agreement::AsAsked)
 }
 
@@ -178,7 +178,7 @@ fn has_started(table: &Table, lock: &LockKey, period: Period) -> bool {
     table.jobs().get(lock).is_some_and(|job| job.done_period.max(Some(job.last_start.period)) >= Some(period.begins))
 }
 
-/// The job, if an older client has run it in this period, but has counted the run for a period of the wrong zone.
+/// The job, if it has run in this period, but its record counts the run for a period of the wrong zone.
 fn done_under_the_wrong_guess(
     shared: &Shared<impl Locks>,
     lock: &LockKey,

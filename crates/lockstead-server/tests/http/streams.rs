@@ -75,7 +75,7 @@ async fn only_an_event_source_gets_an_outage_as_a_stream() {
     for address in [running, starting] {
         let stream = ask(address, "watch?name=L", STANDARD).await;
         assert_eq!((stream.status, stream.header("content-type")), (200, Some("text/event-stream")));
-        // These are the headers of the released clients, which go to the next node after a 503.
+        // These are the headers of our clients, which go to the next node after a 503.
         for headers in ["", "accept: text/event-stream\r\n"] {
             let refused = ask(address, "watch?name=L", headers).await;
             assert_eq!(refused.code(), "no_leader");

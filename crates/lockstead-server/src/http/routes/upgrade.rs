@@ -7,7 +7,8 @@ use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::routing::{get, post};
 use lockstead_api::{ErrorCode, FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
-use lockstead_core::{Caller, Target, Verb};
+use lockstead_core::level::ANNOUNCED_VERSION;
+use lockstead_core::{Caller, Level, Target, Verb};
 use serde_json::json;
 
 use super::cluster::Nothing;
@@ -21,10 +22,10 @@ use crate::node::Node;
 pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     let about = "Show the cluster's level (the version of the data formats that it writes), and the Lockstead version \
                  that each member runs. This works without a leader.";
-    let member = json!({"id": 1, "version": "0.4.0+level.4", "level_max": 4});
+    let member = json!({"id": 1, "version": ANNOUNCED_VERSION, "level_max": Level::NEWEST.0});
     routes
         .add(Need::ReadCluster, Method::GET, UPGRADE_PATH, about, get(status::<N>))
-        .responds::<UpgradeAnswer>(&json!({"level": 3, "level_max": 4, "members": [member]}))
+        .responds::<UpgradeAnswer>(&json!({"level": Level::FLOOR.0, "level_max": Level::NEWEST.0, "members": [member]}))
         .fails_with(&[]);
     let about = "Raise the cluster to the newest level, so that it writes the newest data formats. This can't be \
                  undone, but the call is safe to repeat. If a member is down or runs too old a version, the error is \
@@ -32,7 +33,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
     routes
         .add(Need::Admin, Method::POST, UPGRADE_FINISH_PATH, about, post(finish::<N>))
         .takes::<Nothing>(&json!({}))
-        .responds::<FinishUpgradeAnswer>(&json!({"level": 2, "changed": true}))
+        .responds::<FinishUpgradeAnswer>(&json!({"level": Level::NEWEST.0, "changed": true}))
         .fails_with(&[ErrorCode::NodeUnreachable, ErrorCode::ChangeInProgress]);
 }
 
