@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use lockstead_core::{Caller, Level, Op};
-use lockstead_raft::sim::{Probe, inside};
+use lockstead_core::{Caller, Level, Op, Outcome};
+use lockstead_raft::sim::{Probe, StallPoint, inside};
 use lockstead_raft::{JoinAs, NotReady, SubmitError};
 
 use super::*;
@@ -44,6 +44,22 @@ fn below_the_floor_a_follower_passes_nothing_on_and_says_why() {
         assert_eq!(refused.await.unwrap_err(), SubmitError::BelowFloor);
         assert_eq!(levels(&stage, 2), Some((Level::ONE, Level::ONE)));
     });
+}
+
+#[test]
+fn a_request_waits_for_a_raise_that_is_under_way() {
+    for asked in [2, 3] {
+        play_at_level_one(async move |stage| {
+            stage.stall_once(2, StallPoint::Raise, 500);
+            stage.stall_once(3, StallPoint::Raise, 500);
+            let _death = stage.kill(&[1]);
+            stage.until("another leads", 10_000, || stage.world.leader().is_some()).await;
+            let (op, time_left) = (Op::Acquire(plain_acquire(lock("a"), 1_000)), Duration::from_secs(5));
+            let reply =
+                stage.call(asked, |replica| async move { replica.submit(Caller::Trusted, op, time_left).await });
+            assert!(matches!(reply.await.unwrap().outcome, Outcome::Granted(_)));
+        });
+    }
 }
 
 #[test]
