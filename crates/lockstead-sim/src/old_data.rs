@@ -25,7 +25,9 @@ pub(crate) async fn raise_under_faults(world: &World) {
     let (dice, all) = (&world.dice, faults::voters(world));
     let is_raised = || world.judge.lock().table().level() >= Level::FLOOR;
     // A sole founder may not have reached its stall yet, and its next process must not find it.
-    all.iter().for_each(|number| *world.machine(*number).next_stall.lock().unwrap() = None);
+    for &number in &all {
+        *world.machine(number).next_stall.lock().unwrap() = None;
+    }
     let mut victims = all.clone();
     for _ in 0..dice.within(1..=4) {
         let mut damage = Damage::default();

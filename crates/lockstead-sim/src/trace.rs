@@ -108,7 +108,7 @@ fn install() {
     let targets = Targets::new()
         .with_target("lockstead_raft", Level::INFO)
         .with_target("lockstead_raft::locks::leader::task", Level::DEBUG)
-        .with_target("lockstead_client", Level::DEBUG)
+        .with_target("lockstead_sim_client", Level::DEBUG)
         .with_targets(further_targets().unwrap_or_default());
     let subscriber = tracing_subscriber::registry().with(targets).with(NodeLog);
     tracing::subscriber::set_global_default(subscriber).expect("nothing else in this process takes log lines");
@@ -128,7 +128,7 @@ impl<S: Subscriber> Layer<S> for NodeLog {
         if text.contains("a batch was refused") {
             count(Rare::RefusedBatch);
         }
-        let is_of_node = !event.metadata().target().starts_with("lockstead_client");
+        let is_of_node = !event.metadata().target().starts_with("lockstead_sim_client");
         let topic = if is_of_node && *event.metadata().level() <= Level::INFO { Topic::Cluster } else { Topic::Other };
         note(topic, format!("m{machine}:{text}"));
     }

@@ -16,7 +16,7 @@ use crate::types::request::unsigned_ms;
 
 /// A call this far into its period was probably not started by the same schedule.
 const LATE: Duration = Duration::from_mins(5);
-/// The most warnings that this process remembers. It forgets all of them when there are error.
+/// The most warnings that this process remembers. It forgets all of them when there are more.
 const WARNED_MAX: usize = 1_024;
 
 static WARNED: PerProcess<Mutex<BTreeSet<String>>> = PerProcess::new(Mutex::default);
