@@ -492,7 +492,8 @@ def a_node_that_cannot_decide_for_a_while_is_asked_again(t):
 def a_cluster_that_grants_nothing_after_a_restore_is_no_other_holder(t):
     link = t.link()
     client = t.client(link.url)
-    restored = {"holders": [], "queue_len": 0, "hold_off_ms": 80_000_000, "retry_after_ms": 80_000_000}
+    restored = {"hold_off_ms": 80_000_000, "retry_after_ms": 80_000_000}
+    restored |= {"name": t.lock(), "queue_len": 0, "holders": [], "holder_count": 0, "permits_taken": 0}
     link.refuse(409, code="held", message="No locks are granted for another 22 h 13 min", **restored)
     expect(client("acquire", name=t.lock()), error="refused", message=containing("no locks are granted"))
     expect(client("lock", name=t.lock()), error="refused", message=containing("no locks are granted"))
