@@ -247,7 +247,8 @@ def watch_is_refused_if_no_node_knows_its_path(t):
     links = [t.link(), t.link()]
     for link in links:
         link.rule = lambda _: links[0].error(404, code="not_found", message="no such path")
-    expect_refusal(t.client(",".join(link.url for link in links)), "", name=t.lock())
+    expect_refusal(t.client(",".join(link.url for link in links)), "path", name=t.lock())
+    expect({"asked": [bool(link.asked(WATCH)) for link in links]}, asked=[True, True])
 
 
 @case

@@ -32,6 +32,8 @@ final class Watcher
     private bool $hasDelivered = false;
     private bool $hasWarned = false;
     private float $pause = self::PAUSE_SECONDS_MIN;
+    /** @var array<string, true> the URLs whose latest answer is `not_found`, as with a wrong path */
+    private array $wrongPaths = [];
     /** @var list<Key> */
     private array $refusedKeys = [];
 
@@ -114,6 +116,7 @@ final class Watcher
      */
     private function follow(Address $node, float $patience): Generator
     {
+        unset($this->wrongPaths[$node->url]);
         $this->hasDelivered = false;
         $path = $this->path . ($this->after === null ? '' : '&after=' . rawurlencode($this->after));
         $try = new Exchange($node, $path, null, null, $this->cluster->keys->first());
@@ -124,7 +127,7 @@ final class Watcher
             if (!$try->isEventStream()) {
                 return $this->refusal($try);
             }
-            [$this->hasOpened, $this->refusedKeys] = [true, []];
+            [$this->hasOpened, $this->refusedKeys, $this->wrongPaths] = [true, [], []];
             $stableAt = Clock::now() + self::STABLE_SECONDS;
             $reader = new EventReader($this->after);
             while ($try->hasStreamBytes()) {
@@ -174,13 +177,21 @@ final class Watcher
         if ($answer instanceof Trouble) {
             return $answer;
         }
+        if ($answer->code === 'not_found') {
+            $this->wrongPaths[$try->node->url] = true;
+            if (count($this->wrongPaths) === count($this->cluster->nodes->givenUrls())) {
+                $message = 'No node knows the path of the watch. Check the paths of the endpoints';
+                throw new RefusedException($message, 'not_found');
+            }
+            return new Trouble("it doesn't know the path of the watch");
+        }
         if ($try->key !== null && in_array($answer->code, ['unauthenticated', 'forbidden'], true)) {
             $this->refusedKeys[] = $try->key;
             if ($this->cluster->keys->otherThan($this->refusedKeys) !== null) {
                 return null;
             }
         }
-        if (in_array($try->status, [400, 401, 403, 404], true)) {
+        if (in_array($try->status, [400, 401, 403], true)) {
             $answer->orThrow();
         }
         return new Trouble(Text::quoted($answer->string('message')));

@@ -25,13 +25,14 @@ from ._http import Response, encode
 from ._interrupts import is_from_handler
 from ._steps import Wait, now
 from ._stream import SILENCE_MAX, Stream
-from .errors import Unavailable
+from .errors import Refused, Unavailable
 
 # Steps that also yield events.
 type Following[T] = Generator[Wait | WatchEvent, None, T]
 
 # A stream that lasts this long ends an outage.
 STEADY = 1.0
+WRONG_PATH = Trouble(Fault.PASSING, "it doesn't know the path of the watch")
 
 
 class Follower:
@@ -134,6 +135,8 @@ class Follower:
             return answer
         if not answer.decides or answer.status == 429 or answer.code == "overloaded":
             return _answers.as_trouble(answer)
+        if answer.code == "not_found":
+            return WRONG_PATH
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(key)
             if self._cluster.access.replace_key(self._refused_keys):
@@ -156,6 +159,8 @@ class Follower:
 
     def _give_up_if_hopeless(self, end: float) -> None:
         troubles = [self._troubles.get(address) for address in self._cluster.endpoints]
+        if all(trouble is WRONG_PATH for trouble in troubles):
+            raise Refused("no node knows the path of the watch: check the paths of the endpoints", "not_found")
         is_misconfigured = all(trouble and trouble.fault is Fault.MISCONFIGURED for trouble in troubles)
         if not self._has_opened and (is_misconfigured or now() >= end):
             raise Unavailable(f"no node could serve the request: {_in_words(self._troubles)}")

@@ -5,7 +5,9 @@ use std::time::{Duration, SystemTime};
 use bytes::{Buf as _, Bytes};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use lockstead_api::{HISTORY_PATH, LockHistory, REQUEST_GRACE_MS, WATCH_BEAT_MS, WATCH_PATH, WatchState, WatchedHold};
+use lockstead_api::{
+    ErrorCode, HISTORY_PATH, LockHistory, REQUEST_GRACE_MS, WATCH_BEAT_MS, WATCH_PATH, WatchState, WatchedHold,
+};
 use lockstead_core::events::Watched;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
@@ -310,12 +312,25 @@ impl Watch {
         // At first, a silent node must leave time for the others.
         let share = time_max.checked_div(u32::try_from(nodes).unwrap_or(u32::MAX)).filter(|_| !self.has_opened);
         let opening_max = share.map_or(OPENING_MAX, |share| share.clamp(OPENING_MIN, OPENING_MAX));
-        let mut failures = Failures::default();
+        let (mut failures, mut wrong_paths) = (Failures::default(), 0);
         while nodes > 0 && (self.has_opened || begun.elapsed() <= time_max) {
             self.turn += 1;
-            let failure = match self.try_at(self.endpoint(), &call, opening_max).await? {
-                Ok(stream) => return Ok(Some(stream)),
-                Err(failure) => failure,
+            let failure = match self.try_at(self.endpoint(), &call, opening_max).await {
+                Ok(Ok(stream)) => return Ok(Some(stream)),
+                Ok(Err(failure)) => {
+                    wrong_paths = 0;
+                    failure
+                }
+                Err(CallError::BadRequest(mut refusal)) if refusal.code() == ErrorCode::NotFound => {
+                    wrong_paths += 1;
+                    if wrong_paths == nodes {
+                        refusal.body.error.message =
+                            "no node knows the path of the watch: check the paths of the endpoints".to_owned();
+                        return Err(CallError::BadRequest(refusal));
+                    }
+                    Failure::NotSent("it doesn't know the path of the watch".to_owned())
+                }
+                Err(refused) => return Err(refused),
             };
             failures.note(&self.client.nodes.router, self.endpoint(), failure);
             if !self.has_opened && failures.show_wrong_endpoints(&self.client.nodes.router, time_max) {

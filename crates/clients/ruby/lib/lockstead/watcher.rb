@@ -12,8 +12,9 @@ module Lockstead
     PAUSE_MAX = 1
     # A stream that lasts so many seconds ends an outage. A shorter one may be from a node that closes at once.
     STABLE = 1
-    # With these statuses the request is wrong, so to repeat it won't help.
-    REFUSALS = %w[400 401 403 404].freeze
+    # With these statuses every node would refuse the watch.
+    REFUSALS = %w[400 401 403].freeze
+    WRONG_PATHS = 'no node knows the path of the watch: check the paths of the endpoints'
 
     def initialize(cluster, query, after)
       @cluster = cluster
@@ -92,6 +93,7 @@ module Lockstead
     # Raises the error that the response stands for, unless another node or another key may do better.
     def refusal(head, key)
       answer = Answer.new(Response.new(head).decision(->(_) { false }))
+      return Trouble.new("it doesn't know the path of the watch", :wrong_path) if answer.code == 'not_found'
       if Call::KEY_REFUSED.include?(answer.code) && @cluster.credentials.replace_key(@refused_keys << key)
         return Trouble.new('it refused the old key', :old_key)
       end
@@ -105,16 +107,18 @@ module Lockstead
       return if trouble.kind == :old_key
 
       @troubles[node] = trouble
+      raise Refused.new(WRONG_PATHS, code: 'not_found') if everywhere?(:wrong_path)
+
       if @opened
         @cluster.log.warn("a watch was interrupted and is tried again: #{node.url}: #{trouble.message}") unless @warned
         @warned = true
         @outage.ended(node, trouble, &)
-      elsif Lockstead.now >= @give_up || misconfigured?
+      elsif Lockstead.now >= @give_up || everywhere?(:misconfigured)
         raise Unavailable, "no node could serve the request: #{Trouble.list(@troubles)}"
       end
     end
 
-    def misconfigured? = @cluster.endpoints.all? { |node| @troubles[node]&.kind == :misconfigured }
+    def everywhere?(kind) = @cluster.endpoints.all? { |node| @troubles[node]&.kind == kind }
   end
   private_constant :Watcher
 end
