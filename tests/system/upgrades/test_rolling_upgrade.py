@@ -69,9 +69,13 @@ def test_a_rollout_stops_at_its_first_node_while_the_cluster_is_below_the_floor(
             third.output(program, "upgrade", "finish", f"--timeout={PATIENCE}s")
         else:
             first.ok("/v1/admin/leader", {"to": third.id})
+
+        def is_raised():
+            return all(node.ok("/v1/admin/upgrade")["level"] >= FLOOR for node in cluster.nodes)
+
+        eventually("all nodes have reached the floor", is_raised, PATIENCE)
         for node in cluster.nodes:
             node.ok("/readyz")
-            assert node.ok("/v1/admin/upgrade")["level"] >= FLOOR
             node.ok("/v1/locks/renew", {"name": "held", "token": held["token"], "ttl_ms": TTL_MS})
 
 
