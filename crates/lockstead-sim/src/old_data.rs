@@ -17,7 +17,7 @@ const STALL_MS: u64 = 3_600_000;
 
 /// Keeps the next leader on this machine from raising the level, until its process ends.
 pub(crate) fn stall_raise(world: &World, number: usize) {
-    *world.machine(number).next_stall.lock().unwrap() = Some((StallPoint::Raise, STALL_MS));
+    *world.machine(number).next_stall.lock().expect("no thread panics with it") = Some((StallPoint::Raise, STALL_MS));
 }
 
 /// Restarts all nodes, and then strikes each new leader at about the time of its raise.
@@ -26,7 +26,7 @@ pub(crate) async fn raise_under_faults(world: &World) {
     let is_raised = || world.judge.lock().table().level() >= Level::FLOOR;
     // A sole founder may not have reached its stall yet, and its next process must not find it.
     for &number in &all {
-        *world.machine(number).next_stall.lock().unwrap() = None;
+        *world.machine(number).next_stall.lock().expect("no thread panics with it") = None;
     }
     let mut victims = all.clone();
     for _ in 0..dice.within(1..=4) {

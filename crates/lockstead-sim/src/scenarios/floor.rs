@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use lockstead_core::{Caller, Level, Op, Outcome};
+use lockstead_core::{Caller, Level, Op};
 use lockstead_raft::sim::{Probe, StallPoint, inside};
 use lockstead_raft::{JoinAs, NotReady, SubmitError};
 
@@ -54,10 +54,8 @@ fn a_request_waits_for_a_raise_that_is_under_way() {
             stage.stall_once(3, StallPoint::Raise, 500);
             let _death = stage.kill(&[1]);
             stage.until("another leads", 10_000, || stage.world.leader().is_some()).await;
-            let (op, time_left) = (Op::Acquire(plain_acquire(lock("a"), 1_000)), Duration::from_secs(5));
-            let reply =
-                stage.call(asked, |replica| async move { replica.submit(Caller::Trusted, op, time_left).await });
-            assert!(matches!(reply.await.unwrap().outcome, Outcome::Granted(_)));
+            // It sends one request, and panics unless that is granted.
+            stage.take(asked, "a", LONG_TTL_MS).await;
         });
     }
 }
