@@ -16,7 +16,7 @@ use super::units::LeaseTime;
 /// The most by which a client may overrate a wait that a node has measured, beyond its own margin.
 ///
 /// A client adds the reported wait to its deadline. A node's clock may run 1 % faster than the client's, and the client's
-/// margin covers only 0.1 % of the wait. Nodes make up for the rest, so that released clients are safe too.
+/// margin covers only 0.1 % of the wait. Nodes make up for the rest, so that no client has to.
 #[must_use]
 pub fn drift_of_wait_ms(waited_ms: u64) -> u64 {
     waited_ms.saturating_mul(9) / 1_000

@@ -143,7 +143,8 @@ impl Judge {
             job if job.failure == Some(hold.fence) => Some(RunResult::Failed),
             _ => None,
         };
-        if recorded != result.map(RunResult::without_cause) {
+        let without_cause = |result| if result == RunResult::Done { result } else { RunResult::Failed };
+        if recorded != result.map(without_cause) {
             let text = format!("{} of request {serial} ends as {result:?}, but has {recorded:?}", short(hold.fence));
             fail(Rule::OneSuccess, Some(&hold.lock), text);
         }
