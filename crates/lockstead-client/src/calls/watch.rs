@@ -324,8 +324,8 @@ impl Watch {
                 Err(CallError::BadRequest(mut refusal)) if refusal.code() == ErrorCode::NotFound => {
                     wrong_paths += 1;
                     if wrong_paths == nodes {
-                        refusal.body.error.message =
-                            "no node knows the path of the watch: check the paths of the endpoints".to_owned();
+                        let message = "no node knows the path of the watch: check the paths of the endpoints";
+                        message.clone_into(&mut refusal.body.error.message);
                         return Err(CallError::BadRequest(refusal));
                     }
                     Failure::NotSent("it doesn't know the path of the watch".to_owned())
