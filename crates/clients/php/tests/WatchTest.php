@@ -92,7 +92,7 @@ final class WatchTest extends TestCase
             self::error(403, 'forbidden'),
             "HTTP/1.1 200 OK\r\n\r\n<html>",
         ]);
-        self::assertMatchesRegularExpression('/UTF-8;not_found;forbidden;No node.*not an event stream;$/', $said);
+        self::assertMatchesRegularExpression('/UTF-8;.*the paths.*;forbidden;No node.*not an event stream;$/', $said);
     }
 
     /** @dataProvider transports */
