@@ -210,7 +210,7 @@ pub struct ErrorDetail {
     /// `held`: for how long nothing at all is granted after a restore or recovery, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold_off_ms: Option<u64>,
-    /// `limit_exceeded`: what there is too much of: `locks`, `locks_of_key`, `bytes` that the held locks take, `fences`,
+    /// `limit_exceeded`: what there is too much of: `locks`, `locks_of_key`, `bytes` that the held locks take, `steps`, `fences`,
     /// `keys`, `jobs`, `jobs_of_key`, `job_bytes`, `pauses`, `sequences` or `sequences_of_key`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub what: Option<String>,
@@ -344,6 +344,7 @@ impl ErrorBody {
                 "sequences_of_key",
                 format!("sequence numbers of this key: {current}; its limit is {limit}. {RESET_SEQUENCES}"),
             ),
+            Limited::Steps => ("steps", format!("{current} steps run under this hold; the limit is {limit}")),
             Limited::Fences => ("fences", format!("fence {limit} was the last: this cluster can grant nothing more")),
         };
         let mut body = Self::new(ErrorCode::LimitExceeded, message);

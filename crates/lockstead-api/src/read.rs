@@ -108,6 +108,10 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
         "continued without an id" => {
             ErrorBody::field(ErrorCode::InvalidField, "continued", "true only with a request_id")
         }
+        "ttl_ms without a step" => ErrorBody::field(ErrorCode::InvalidTtl, "ttl_ms", "given only with begin or renew"),
+        "several changes of steps" => {
+            ErrorBody::new(ErrorCode::InvalidField, "give at most one of begin, renew, end and release")
+        }
         "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
         _ => return None,
     })
@@ -162,7 +166,10 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "wait_ms" => (ErrorCode::InvalidWait, up_to(WAIT_MS_MAX)),
         "queued_ms" => (ErrorCode::InvalidQueued, up_to(QUEUED_MS_MAX)),
         "delay_ms" => (ErrorCode::InvalidField, up_to(DELAY_MS_MAX)),
-        "fence" | "except_fence" => (ErrorCode::InvalidField, format!("an integer from 1 to {}", FENCE_MAX.0)),
+        "begin" | "renew" | "end" => (ErrorCode::InvalidField, "a step ID: 32 random lower-case hex digits".to_owned()),
+        "fence" | "except_fence" | "release" => {
+            (ErrorCode::InvalidField, format!("an integer from 1 to {}", FENCE_MAX.0))
+        }
         "sequence" => (ErrorCode::InvalidField, format!("an integer from 0 to {}", FENCE_MAX.0)),
         "for_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {PAUSE_MS_MAX} (milliseconds)")),
         "reason" => (ErrorCode::InvalidField, BreakReason::ALLOWED.to_owned()),

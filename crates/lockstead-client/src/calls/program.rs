@@ -1,15 +1,17 @@
 //! The calls that only the `lockstead` program makes. They are hidden, and no part of this library's interface.
 
 use hyper::StatusCode;
+use lockstead_api::{RenewAnswer, STEP_PATH, StepBody};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::acquire::call::Taker;
 use crate::calls::client::Client;
 use crate::tokens::own_holds::OwnHolds;
+use crate::tokens::renew::renew_outcome;
 use crate::tries::json::{plan, post, read, refused};
 use crate::types::error::{AcquireError, CallError};
-use crate::types::outcome::{Granted, Reply};
+use crate::types::outcome::{Granted, RenewOutcome, Reply};
 use crate::types::request::Acquire;
 use crate::types::terms::AcquireTerms;
 
@@ -25,6 +27,13 @@ impl Client {
         terms.check(request)?;
         let holds = OwnHolds::of_bare_token(request);
         self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Command, holds, given_up).await
+    }
+
+    /// Begins or renews a step, and returns its lease.
+    #[doc(hidden)]
+    pub async fn run_step(&self, body: &StepBody) -> Result<RenewOutcome, CallError> {
+        let call = post::<RenewAnswer>(STEP_PATH, body);
+        renew_outcome(&self.nodes.tries().until_decided(|_| plan(&call)).await?)
     }
 
     /// Posts a change that is safe to repeat.

@@ -9,12 +9,12 @@
 //!    lock for nobody, until its TTL is over. It never gives a lock two holders.
 
 use std::collections::{HashSet, VecDeque};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::{DefaultHasher, Hash, Hasher as _};
 
 use super::Undo;
 use super::decide::RoundBuilder;
 use super::queue::Waiter;
-use crate::base::name::{KeyName, LockKey, RequestId};
+use crate::base::name::{KeyName, LockKey};
 use crate::base::units::LocalTime;
 use crate::requests::request::{Acquire, Cancel, Outcome, Request};
 use crate::state::hold::Hold;
@@ -27,7 +27,7 @@ const REMEMBERED_MS: u64 = 120_000;
 /// Beyond this many ids, the oldest are forgotten earlier.
 const REMEMBERED_MAX: usize = 250_000;
 
-/// The ids that were cancelled, each hashed with its API key, so that no key can cancel another's requests in advance.
+/// The ids of cancelled acquires and of ended steps, each hashed with its API key, so that no key can cancel another's requests in advance.
 #[derive(Debug, Default)]
 pub(super) struct CancelledIds {
     hashes: HashSet<u64>,
@@ -35,7 +35,7 @@ pub(super) struct CancelledIds {
     in_order: VecDeque<(LocalTime, u64)>,
 }
 
-fn hash_of(key: Option<&KeyName>, id: &RequestId) -> u64 {
+fn hash_of(key: Option<&KeyName>, id: &impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     (key, id).hash(&mut hasher);
     hasher.finish()
@@ -71,8 +71,19 @@ impl CancelledIds {
 impl RoundBuilder<'_> {
     /// Whether an acquire is the late copy of a cancelled one.
     pub(super) fn is_cancelled(&self, acquire: &Acquire, key: Option<&KeyName>) -> bool {
+        acquire.request_id.as_ref().is_some_and(|id| self.refuses_copies_of(id, key))
+    }
+
+    pub(super) fn refuses_copies_of(&self, id: &impl Hash, key: Option<&KeyName>) -> bool {
         let hashes = &self.arbiter.cancelled_ids.hashes;
-        !hashes.is_empty() && acquire.request_id.as_ref().is_some_and(|id| hashes.contains(&hash_of(key, id)))
+        !hashes.is_empty() && hashes.contains(&hash_of(key, id))
+    }
+
+    /// Remembers an id for a while, so that late copies of its request are refused.
+    pub(super) fn refuse_copies_of(&mut self, id: &impl Hash, key: Option<&KeyName>) {
+        if self.arbiter.cancelled_ids.insert(hash_of(key, id), self.now.local) {
+            self.push_undo(Undo::CancelledId);
+        }
     }
 
     /// Decides a cancel. Returns false if the entry became full before all holds were ended.
@@ -87,9 +98,7 @@ impl RoundBuilder<'_> {
             self.answer(request.number, waited_ms, Outcome::OtherKey);
             return true;
         }
-        if self.arbiter.cancelled_ids.insert(hash_of(key, &cancel.request_id), self.now.local) {
-            self.push_undo(Undo::CancelledId);
-        }
+        self.refuse_copies_of(&cancel.request_id, key);
         for position in self.waiters_to_cancel(cancel).map(|waiter| waiter.position).collect::<Vec<_>>() {
             if let Some(waiter) = self.arbiter.queues.remove(position) {
                 self.refuse_waiter(waiter, &Outcome::Cancelled);

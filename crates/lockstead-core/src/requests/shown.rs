@@ -88,7 +88,7 @@ impl HolderView {
             metadata: hold.metadata.clone(),
             cooldown: hold.cooldown.as_deref().cloned(),
             done: hold.done,
-            terms: TermsView::of(hold.terms(), may_read),
+            terms: TermsView { is_released: hold.is_released(), ..TermsView::of(hold.terms(), may_read) },
         }
     }
 }
@@ -108,9 +108,12 @@ pub struct TermsView {
     pub via: Via,
     /// Whether it is a waiter for any one of `locks`.
     pub is_pool: bool,
+    /// Whether it is a hold that was released, and lasts only for its running steps. The bytes of a [`HolderView`] have no
+    /// other room for this.
+    pub is_released: bool,
 }
 
-/// A [`TermsView`] between nodes. The form of level 2 can't gain a field, so a pool is a further variant of its [`Via`].
+/// A [`TermsView`] between nodes. The form of level 2 can't gain a field, so the flags are further variants of its [`Via`].
 #[derive(Serialize, Deserialize)]
 struct SentTerms(Share, Vec<LockKey>, SentKind);
 
@@ -120,18 +123,27 @@ enum SentKind {
     Redis,
     Terraform,
     Pool,
+    /// Level 6.
+    Released,
 }
 
 impl TermsView {
     pub(crate) fn of(terms: Terms<'_>, may_read: MayRead<'_>) -> Self {
         let locks = terms.locks().filter(|lock| (terms.has_several() || terms.is_pool) && may_read(lock));
-        Self { share: terms.share, locks: locks.cloned().collect(), via: terms.via, is_pool: terms.is_pool }
+        Self {
+            share: terms.share,
+            locks: locks.cloned().collect(),
+            via: terms.via,
+            is_pool: terms.is_pool,
+            is_released: false,
+        }
     }
 }
 
 impl From<TermsView> for SentTerms {
-    fn from(TermsView { share, locks, via, is_pool }: TermsView) -> Self {
+    fn from(TermsView { share, locks, via, is_pool, is_released }: TermsView) -> Self {
         let kind = match via {
+            _ if is_released => SentKind::Released,
             Via::Native if is_pool => SentKind::Pool,
             Via::Native => SentKind::Native,
             Via::Redis => SentKind::Redis,
@@ -144,11 +156,11 @@ impl From<TermsView> for SentTerms {
 impl From<SentTerms> for TermsView {
     fn from(SentTerms(share, locks, kind): SentTerms) -> Self {
         let via = match kind {
-            SentKind::Native | SentKind::Pool => Via::Native,
+            SentKind::Native | SentKind::Pool | SentKind::Released => Via::Native,
             SentKind::Redis => Via::Redis,
             SentKind::Terraform => Via::Terraform,
         };
-        Self { share, locks, via, is_pool: kind == SentKind::Pool }
+        Self { share, locks, via, is_pool: kind == SentKind::Pool, is_released: kind == SentKind::Released }
     }
 }
 

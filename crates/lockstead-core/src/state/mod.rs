@@ -9,4 +9,5 @@ pub mod notes;
 pub(crate) mod record;
 pub mod redisson;
 pub mod residue;
+pub mod steps;
 pub mod terms;

@@ -28,6 +28,7 @@ fn hold(name: &str, fence: u64, deadline: u64) -> Hold {
         cooldown: None,
         done: false,
         waited_ms: 0,
+        steps: None,
         extent: Extent::default(),
     }
 }

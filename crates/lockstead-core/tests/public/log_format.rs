@@ -32,6 +32,7 @@ fn hold() -> Hold {
         cooldown: Some(Box::new(Cooldown::Broken(BreakReason::parse("no").expect("within bounds")))),
         done: false,
         waited_ms: 0,
+        steps: None,
         extent: Extent::default(),
     }
 }

@@ -37,6 +37,7 @@ fn hold(number: u64, deadline: u64) -> Hold {
         cooldown: None,
         done: false,
         waited_ms: 0,
+        steps: None,
         extent: Extent::default(),
     }
 }

@@ -134,6 +134,7 @@ impl CountingNode {
             cooldown: None,
             done: false,
             waited_ms: 0,
+            steps: None,
         };
         let (mut table, records) = (Table::default(), (1..).zip(keys).map(hold).map(Record::Hold).collect());
         table.apply(1, 1, Batch { term: 1, time: LeaseTime(0), records });

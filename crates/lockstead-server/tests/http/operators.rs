@@ -32,6 +32,7 @@ fn hold(name: &str, fence: u64, cooldown: Option<Cooldown>) -> Record {
         cooldown: cooldown.map(Box::new),
         done: false,
         waited_ms: 0,
+        steps: None,
         extent: Extent::default(),
     })
 }

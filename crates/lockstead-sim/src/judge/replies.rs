@@ -175,6 +175,7 @@ impl Judge {
             Limited::Jobs => limit == self.plan.jobs_max && self.jobs.count.was(since, is_current) && current >= limit,
             Limited::JobsOfKey => is_of_key && self.jobs.count.was(since, |all| *all >= current) && current >= limit,
             Limited::Sequences => limit == self.plan.jobs_max && current + places > limit,
+            Limited::Steps => false,
             Limited::SequencesOfKey => is_of_key && current + places > limit,
             Limited::Fences | Limited::JobBytes | Limited::Pauses => false,
         }

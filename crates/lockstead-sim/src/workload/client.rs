@@ -229,6 +229,7 @@ fn asked(op: &Op) -> String {
         }
         Op::Cancel(cancel) => format!("cancel {names}, except {:?}", cancel.except_fence.map(short)),
         Op::Renew(renew) => format!("renew {names}, {:?}, done: {}", renew.ttl, renew.done),
+        Op::Step(_, _, change) => format!("step of {names}: {change:?}"),
         Op::Release(release) => format!("release {names}, result: {:?}", release.result),
         Op::Get(_) | Op::GiveBack(_) => format!("get {names}"),
         Op::Break(breaking) => format!("break {}, holder is dead: {}", short(breaking.fence), breaking.holder_is_dead),

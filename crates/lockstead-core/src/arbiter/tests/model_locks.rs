@@ -235,7 +235,7 @@ impl Model {
             Op::SetJob(lock, setting) => Some(Said::Exactly(self.set_job(lock, setting))),
             Op::Note(lock, change) => Some(self.change_notes(lock, change)),
             Op::Swap(swap) => Some(self.swap(swap)),
-            Op::Get(_) | Op::GiveBack(_) | Op::Key(_) => unreachable!("{op:?} is never drawn"),
+            Op::Get(_) | Op::GiveBack(_) | Op::Key(_) | Op::Step(..) => unreachable!("{op:?} is never drawn"),
         };
         self.said.extend(said.map(|said| (number, said)));
         self.serve();

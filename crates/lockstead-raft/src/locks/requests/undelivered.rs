@@ -38,6 +38,11 @@ impl Requests {
     ) -> Undelivered<'a> {
         Undelivered { reply, clock: &*self.node.host.clock, received, grant }
     }
+
+    /// A refusal by this node itself.
+    pub(super) fn refusal(&self, outcome: Outcome) -> Undelivered<'_> {
+        self.undelivered(Reply { outcome, waited_ms: 0 }, self.node.host.clock.elapsed(), PendingGrant(None))
+    }
 }
 
 /// A reply that no leader has made, so it has no grant to give back.

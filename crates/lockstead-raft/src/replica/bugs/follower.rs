@@ -150,6 +150,7 @@ mod tests {
             cooldown: None,
             done: false,
             waited_ms: 0,
+            steps: None,
             extent: Extent::default(),
         }
     }

@@ -103,6 +103,7 @@ fn hold(names: &str, fence: u64) -> Hold {
         cooldown: None,
         done: false,
         waited_ms: 0,
+        steps: None,
     }
 }
 

@@ -121,6 +121,7 @@ fn hold(name: &str, fence: u64) -> Record {
         cooldown: None,
         done: false,
         waited_ms: 0,
+        steps: None,
         extent: Extent::default(),
     })
 }
