@@ -23,6 +23,7 @@ Exit codes:
   76     the lock was lost, or is not held with this token or fencing token
   77     refused: the cluster grants no locks yet after a restore, the cluster
          is full, the API key is not allowed, or an upgrade is not finished
+  79     --newest: a newer build has had the lock, or waits for it
   128+n  signal n ended the command
 For the exit codes of a node, see `lockstead serve --help`.";
 

@@ -138,7 +138,8 @@ fn holder_line(name: &str, Holder { body, terms, .. }: &Holder, mode: &str) -> S
         return format!("{done}, fence {fence}{terms}");
     }
     let left = format_ms(body.expires_in_ms);
-    format!("held by {}, fence {fence}{mode}{terms}, for {left} more", labels::holder_since(body, Reader::Script))
+    let (who, released) = (labels::holder_since(body, Reader::Script), labels::if_released(body));
+    format!("held by {who}, fence {fence}{mode}{terms}, for {left} more{released}")
 }
 
 #[cfg(test)]

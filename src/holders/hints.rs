@@ -25,7 +25,7 @@ pub(crate) fn with_mark(labels: Labels, exec: Option<Pid>) -> Labels {
     if words.is_empty() { labels } else { with(labels, EXEC, words.join(" ")) }
 }
 
-/// Adds the number of `--sequence`.
+/// Adds the number of `--sequence` or `--newest`.
 pub(crate) fn with_sequence(labels: Labels, number: Option<u64>) -> Labels {
     number.into_iter().fold(labels, |labels, number| with(labels, SEQUENCE, number.to_string()))
 }

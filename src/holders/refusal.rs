@@ -59,7 +59,10 @@ fn holder_line(name: &str, Holder { body, terms, .. }: &Holder) -> String {
     labels::done(body, reader).unwrap_or_else(|| {
         let (who, left) =
             (labels::holder_since(body, reader), format_duration(Duration::from_millis(body.expires_in_ms)));
-        format!("held by {who}, fence {fence}{others}; it expires in {left} unless renewed")
+        format!(
+            "held by {who}, fence {fence}{others}; it expires in {left} unless renewed{}",
+            labels::if_released(body)
+        )
     })
 }
 

@@ -92,6 +92,7 @@ fn row(Listed { lock, queue, lost }: &Listed<'_>) -> [Cell; 6] {
         (None, _) if lock.paused.is_some() => Cell::new(Tone::Warning, "held, paused"),
         (None, Some(queue)) => Cell::new(tone(queue), count_in_words(queue)),
         (None, None) if only.is_some_and(|holder| holder.done) => Cell::new(Tone::Plain, "done"),
+        (None, None) if only.is_some_and(|holder| holder.released) => Cell::new(Tone::Plain, "released"),
         (None, None) => Cell::new(Tone::Plain, "held"),
     };
     let [holder, granted, expires, fence] = [
