@@ -53,8 +53,8 @@ fn a_token_comes_from_the_flag_the_environment_or_stdin() {
 fn a_hold_is_renewed_from_outside_by_its_owner() {
     let cluster = Cluster::start(3);
     let apis = cluster.apis();
-    let token = run(&apis, &["acquire", "L", "--owner", "worker", "--ttl", "10s"]).must_exit(0);
-    let again = run(&apis, &["acquire", "L", "--owner", "worker", "--ttl", "10s"]).must_exit(0);
+    let token = run(&apis, &["acquire", "L", "--owner", "worker", "--ttl", "10s", "--print", "token"]).must_exit(0);
+    let again = run(&apis, &["acquire", "L", "--owner", "worker", "--ttl", "10s", "--print", "token"]).must_exit(0);
     assert_eq!(token.only_line(), again.only_line(), "it renews what it holds");
     let renewed = run(&apis, &["renew", "L", "--owner", "worker", "--ttl", "50s", "--json"]).must_exit(0);
     let answer: serde_json::Value = serde_json::from_str(renewed.only_line()).unwrap();

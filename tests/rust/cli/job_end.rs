@@ -283,7 +283,7 @@ fn a_negative_ttl_means_thirty_seconds() {
     let cluster = Cluster::start(1);
     for ttl in ["-1", "-5s"] {
         let call = |args: &[&str]| run(&cluster.apis(), &[args, &["--ttl", ttl]].concat()).must_exit(0).stderr;
-        assert!(call(&["acquire", "L", "--owner", "o"]).contains("ttl 30s"));
+        assert!(call(&["acquire", "L", "--owner", "o", "--print", "token"]).contains("ttl 30s"));
         assert!(call(&["renew", "L", "--owner", "o"]).contains("ttl 30s"));
         run(&cluster.apis(), &["exec", "M", "--ttl", ttl, "--grace", "5s", "--", "true"]).must_exit(0);
     }

@@ -27,6 +27,7 @@ mod keep;
 mod keys;
 mod layout;
 mod member;
+mod newest;
 mod notes;
 mod on_file;
 mod own_holds;

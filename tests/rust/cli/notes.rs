@@ -150,15 +150,13 @@ fn a_wrong_sequence_or_pause_is_an_error_that_names_the_option() {
     let beside = ["--shared", "--limit 2", "--schedule @daily", "--endpoints file:///nowhere"]
         .map(|it| format!("--sequence 1 {it}"));
     let lines = wrong.into_iter().chain(beside.iter().map(String::as_str)).map(|it| format!("exec L {it} -- true"));
-    for line in lines.chain(["acquire L --sequence 1 --owner o", "acquire --any-of a,b --sequence 1"].map(String::from))
-    {
+    for line in lines.chain(["acquire --any-of a,b --sequence 1".to_owned()]) {
         must_contain(&words(&apis, &line).must_exit(2).stderr, &["--sequence"]);
     }
     for more in [
         json!({"sequence": -1}),
         json!({"sequence": "1"}),
         json!({"sequence": 1_u64 << 53}),
-        json!({"owner": "o"}),
         json!({"mode": "shared"}),
         json!({"limit": 2}),
         json!({"schedule": "@daily"}),

@@ -1,4 +1,4 @@
-//! One lock over several steps: `exec --owner` and `release --owner`.
+//! One lock over several steps: `acquire`, `exec` and `release` with `--owner`.
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -7,14 +7,12 @@ use tempfile::TempDir;
 use crate::cli::job_end::Line;
 use crate::cli::run::script;
 use crate::cli::terms::{must_contain, words};
+use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::{Cluster, Setup};
 
 /// Takes `L` for the owner `run`, and returns the fence.
 fn acquire(cluster: &Cluster, options: &str) -> String {
-    words(&cluster.apis(), &format!("acquire L --owner run --print fence {options}"))
-        .must_exit(0)
-        .only_line()
-        .to_owned()
+    words(&cluster.apis(), &format!("acquire L --owner run {options}")).must_exit(0).only_line().to_owned()
 }
 
 fn release(cluster: &Cluster) -> String {
@@ -26,11 +24,15 @@ fn start(cluster: &Cluster, line: &str) -> Line {
     Line::start(&place.join(","), line)
 }
 
-/// Starts a release that waits, and returns once it has seen a step's renewal.
+/// Starts a release that waits, and returns once the hold is released.
 fn waiting_release(cluster: &Cluster) -> Line {
-    let mut release = start(cluster, "lockstead release L --owner run --wait forever --timeout 2s");
-    release.says("waiting to release \"L\"");
+    let release = start(cluster, "lockstead release L --owner run --wait forever");
+    eventually("it is released", secs(20), || is_released(cluster).then_some(()));
     release
+}
+
+fn is_released(cluster: &Cluster) -> bool {
+    words(&cluster.apis(), "get L --json").stdout.contains(r#""released":true"#)
 }
 
 /// Starts a step, and waits until its job runs under this fence.
@@ -79,21 +81,112 @@ fn without_a_hold_no_step_starts_and_the_release_takes_nothing() {
 }
 
 #[test]
-fn a_step_fails_if_its_hold_ends_even_if_the_owner_has_a_new_one() {
+fn a_step_fails_if_its_hold_is_broken_even_if_the_owner_has_a_new_one() {
     let cluster = Cluster::start(1);
-    let release = "lockstead release L --owner run";
-    let again = format!("{release}; lockstead acquire L --owner run --ttl 1h");
-    for job in [
-        release.to_owned(),
-        format!("{release}; read a"),
-        again.clone(),
-        format!("{again}; read a"),
-        "lockstead break L --fence $LOCKSTEAD_FENCE --reason stuck; read a".to_owned(),
-    ] {
+    let broken = "lockstead break L --fence $LOCKSTEAD_FENCE --reason stuck";
+    let again = format!("{broken} --holder-is-dead; lockstead acquire L --owner run --ttl 1h");
+    for job in [again.clone(), format!("{again}; read a"), format!("{broken}; read a")] {
+        release(&cluster);
         let fence = acquire(&cluster, "--ttl 1h");
         assert_eq!(step(&cluster, &fence, "--retries 1", &job).exit_code(), Some(76), "{job}");
     }
     must_contain(&words(&cluster.apis(), "exec L --owner run true").must_exit(76).stderr, &["was broken: stuck"]);
+}
+
+#[test]
+fn a_released_lock_passes_on_when_its_last_step_has_ended() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    for by_token in [false, true] {
+        let fence = acquire(&cluster, "--ttl 1h");
+        let token = acquire(&cluster, "--ttl 1h --print token");
+        let mut steps = [(); 2].map(|()| step(&cluster, &fence, "", "read a"));
+        let mut next = start(&cluster, "lockstead exec L --wait 5m true");
+        cluster.wait_until_waiting(1);
+        if by_token {
+            words(&apis, &format!("release L --token {token}")).must_exit(0);
+        }
+        must_contain(&release(&cluster), &["released \"L\", which stays taken until the end of 2 running steps"]);
+        must_contain(&words(&apis, "exec L --owner run true").must_exit(76).stderr, &["it was released"]);
+        words(&apis, "renew L --owner run").must_exit(76);
+        for line in ["get L", "list"] {
+            must_contain(
+                &words(&apis, line).must_exit(0).stdout,
+                &["released, free when its running steps have ended"],
+            );
+        }
+        for step in &mut steps {
+            words(&apis, &format!("check L {fence}")).must_exit(0);
+            step.go_on();
+            assert_eq!((step.exit_code(), step.rest_of_stderr()), (Some(0), String::new()));
+        }
+        assert_eq!(next.exit_code(), Some(0));
+    }
+}
+
+#[test]
+fn a_frozen_step_keeps_a_released_lock_for_its_own_ttl_only() {
+    let cluster = Cluster::start(1);
+    acquire(&cluster, "--ttl 1h");
+    let begin = json!({"name": "L", "owner": "run", "begin": "0f".repeat(16), "ttl_ms": 5_000});
+    cluster.api(1).post("/v1/locks/step", &begin).unwrap().must_be_ok();
+    release(&cluster);
+    words(&cluster.apis(), "exec L true").must_exit(75);
+    words(&cluster.apis(), "exec L --wait 1m true").must_exit(0);
+}
+
+#[test]
+fn a_step_takes_its_own_ttl_up_to_that_of_its_hold() {
+    let cluster = Cluster::start(1);
+    for (options, expected_ms) in [("--ttl 20s", 20_000), ("--ttl 2h", 3_600_000), ("", 3_600_000)] {
+        let fence = acquire(&cluster, "--ttl 1h");
+        let mut job = step(&cluster, &fence, options, "read a");
+        release(&cluster);
+        let left_ms = cluster.api(1).get("L").unwrap().body["holders"][0]["expires_in_ms"].as_u64().unwrap();
+        assert!((expected_ms / 2..=expected_ms).contains(&left_ms), "{options}: {left_ms}");
+        job.go_on();
+        assert_eq!(job.exit_code(), Some(0));
+    }
+}
+
+#[test]
+fn a_second_acquire_of_an_owner_is_refused_and_renews_nothing() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    let fence = acquire(&cluster, "--ttl 1m");
+    words(&apis, &format!("check L {fence}")).must_exit(0);
+    let refused = words(&apis, "acquire L --owner run --ttl 1h --wait 1m").must_exit(75);
+    must_contain(&refused.stderr, &["this owner already holds \"L\"", "--print token"]);
+    must_contain(&words(&apis, "renew L --owner run").stderr, &["ttl 1m"]);
+
+    // Two jobs that wait together have both passed that check.
+    let mut jobs = [(); 2].map(|()| start(&cluster, "lockstead acquire L --owner next --wait 5m"));
+    cluster.wait_until_waiting(2);
+    release(&cluster);
+    let mut codes = jobs.each_mut().map(Line::exit_code);
+    codes.sort_unstable();
+    assert_eq!(codes, [Some(0), Some(75)]);
+
+    let repeated = || words(&apis, "acquire M --owner run --request-id 0123456789abcdef").must_exit(0).stdout;
+    assert_eq!(repeated(), repeated());
+}
+
+#[test]
+fn released_holds_and_their_steps_survive_a_snapshot_and_a_restart_of_all_nodes() {
+    let mut cluster = Cluster::start(3);
+    let fence = acquire(&cluster, "--ttl 1h");
+    let mut job = step(&cluster, &fence, "", "read a");
+    release(&cluster);
+    for api in cluster.apis() {
+        api.snapshot().unwrap().must_be_ok();
+    }
+    cluster.kill_all();
+    cluster.start_all();
+    cluster.wait_until_ready();
+    assert!(is_released(&cluster));
+    job.go_on();
+    assert_eq!(job.exit_code(), Some(0));
+    words(&cluster.apis(), "get L").must_exit(1);
 }
 
 #[test]
@@ -145,11 +238,10 @@ fn a_release_waits_for_the_processes_of_a_killed_step() {
     let mut job = step(&cluster, &fence, "--grace 5m", "(trap \"\" TERM; echo; read a <&3) & wait");
     job.prints();
     job.send(Signal::KILL);
-    let refused = words(&cluster.apis(), "release L --owner run --wait 0").must_exit(75);
-    must_contain(&refused.stderr, &["\"L\" is not released", "\"run\" still renews it"]);
+    let released = words(&cluster.apis(), "release L --owner run --wait 0").must_exit(75);
+    must_contain(&released.stderr, &["stays taken until the end of 1 running step"]);
     words(&cluster.apis(), &format!("check L {fence}")).must_exit(0);
 
-    // Neither takes the other for a step.
     let releases = [waiting_release(&cluster), waiting_release(&cluster)];
     job.go_on();
     assert_eq!(releases.map(|mut release| release.exit_code()), [Some(0); 2]);
@@ -157,64 +249,25 @@ fn a_release_waits_for_the_processes_of_a_killed_step() {
 }
 
 #[test]
-fn a_release_takes_no_outage_for_the_end_of_a_step() {
-    let mut cluster = Cluster::start(3);
-    let apis = cluster.apis();
-    let fence = acquire(&cluster, "--ttl 1h");
-    let mut job = step(&cluster, &fence, "", "read a");
-    let mut release = waiting_release(&cluster);
-    // The code says what the last read has met: a renewal, or a frozen node.
-    let must_leave_the_hold = || {
-        let ran = words(&apis, "release L --owner run --wait 0");
-        assert!(matches!(ran.code, Some(69 | 75)), "{ran:?}");
-    };
-    let (leader, [follower, _]) = cluster.leader_and_others();
-    cluster.node(leader).freeze();
-    cluster.when_led_again(&cluster.others(leader));
-    must_leave_the_hold();
-    cluster.node(follower).freeze();
-    let refused = words(&apis, "release L --owner run --wait 0 --timeout 1s").must_exit(69);
-    must_contain(&refused.stderr, &["\"L\" is not released"]);
-    cluster.each(&[leader, follower], |node| node.thaw());
-    cluster.wait_until_ready();
-    must_leave_the_hold();
-
-    job.go_on();
-    assert_eq!((job.exit_code(), release.exit_code()), (Some(0), Some(0)));
-    must_contain(&release.rest_of_stderr(), &["released \"L\""]);
-}
-
-#[test]
 fn a_waiting_release_ends_with_its_hold_and_spares_that_of_a_rerun() {
     let cluster = Cluster::start(1);
     let fence = acquire(&cluster, "--ttl 1h");
-    let _job = step(&cluster, &fence, "", "read a");
+    let mut job = step(&cluster, &fence, "", "read a");
     let mut waiting = waiting_release(&cluster);
     waiting.send(Signal::STOP);
-    release(&cluster);
-    let rerun = acquire(&cluster, "--ttl 1h");
+    let mut rerun = start(&cluster, "lockstead acquire L --owner run --ttl 1h --wait 5m");
+    cluster.wait_until_waiting(1);
+    job.go_on();
+    let rerun = rerun.prints();
+    assert_ne!(rerun, fence);
+    let _its_step = step(&cluster, &rerun, "", "read a");
     waiting.send(Signal::CONT);
     assert_eq!(waiting.exit_code(), Some(0));
-    must_contain(&waiting.rest_of_stderr(), &["nothing was released", "has taken the lock again"]);
-    words(&cluster.apis(), &format!("check L {rerun}")).must_exit(0);
+    assert!(!is_released(&cluster));
 }
 
 #[test]
-fn a_release_finds_its_hold_among_more_than_a_lookup_shows() {
-    let cluster = Cluster::start(1);
-    for _ in 0..100 {
-        cluster.api(1).acquire(&json!({"name": "L", "mode": "shared", "ttl_ms": 600_000})).unwrap().must_be_ok();
-    }
-    let fence = acquire(&cluster, "--ttl 1h --limit 500 --permits 2");
-    let mut job = step(&cluster, &fence, "", "read a");
-    let mut release = waiting_release(&cluster);
-    job.go_on();
-    assert_eq!((job.exit_code(), release.exit_code()), (Some(0), Some(0)));
-    must_contain(&words(&cluster.apis(), "get L --json").stdout, &["\"permits_taken\":100"]);
-}
-
-#[test]
-fn a_step_with_another_api_key_is_told_so() {
+fn a_step_and_a_release_with_another_api_key_fail_and_are_told_why() {
     let home = TempDir::new().unwrap();
     let setup = Setup::of(1).with_tls(home.path());
     let certs = setup.certs().dir().to_owned();
@@ -228,8 +281,8 @@ fn a_step_with_another_api_key_is_told_so() {
         done
         lockstead get L --key-file one >&2";
     let ran = script(&certs, &format!("https://{}", cluster.api(1).address), lines).must_exit(1);
-    assert_eq!(ran.stdout, "76\n0\n0\n0\n", "{ran:?}");
-    assert_eq!(ran.stderr.matches("with this API key, but with \"one\"").count(), 2, "{ran:?}");
+    assert_eq!(ran.stdout, "76\n77\n0\n0\n", "{ran:?}");
+    assert_eq!(ran.stderr.matches("with another API key, \"one\"").count(), 2, "{ran:?}");
 }
 
 #[test]
@@ -237,7 +290,8 @@ fn options_that_make_no_sense_with_an_owner_are_refused_with_the_reason() {
     let cluster = Cluster::start(1);
     acquire(&cluster, "--ttl 1h");
     for (options, why) in [
-        ("L --ttl 30s", "Give this option to `lockstead acquire`"),
+        ("L --ttl 50ms", "--ttl must be at least 100ms"),
+        ("L --sequence 1", "only joins"),
         ("L --wait=0", "Give this option to `lockstead acquire`"),
         ("L --schedule @daily", "only joins"),
         ("--any-of L,M", "only joins"),
@@ -245,6 +299,7 @@ fn options_that_make_no_sense_with_an_owner_are_refused_with_the_reason() {
         ("L --repeat", "use --retries"),
         ("L --skip-ok", "nobody else does the work"),
         ("L --file", "needs a cluster"),
+        ("L --grace 11s --ttl 1m", "at most 10s with --ttl 1m"),
         ("L --grace 11m", "at most 10m with acquire's --ttl 1h"),
     ] {
         must_contain(

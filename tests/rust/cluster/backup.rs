@@ -357,10 +357,11 @@ fn one_survivor_of_three_becomes_a_cluster_of_its_own_without_any_hold() {
     insist(&[joiner.api()], secs(10), |api| api.renew(&first.name, &first.token, 60_000)).must_be_ok();
 }
 
-/// The backup that a plain GET gives, as with curl.
-fn fetch(api: Api) -> Vec<u8> {
+/// The backup that a GET with this query gives, as with curl.
+fn fetch(api: Api, query: &str) -> Vec<u8> {
     let mut connection = TcpStream::connect(api.address).unwrap();
-    write!(connection, "GET /v1/admin/backup HTTP/1.1\r\nhost: {}\r\nconnection: close\r\n\r\n", api.address).unwrap();
+    write!(connection, "GET /v1/admin/backup{query} HTTP/1.1\r\nhost: {}\r\nconnection: close\r\n\r\n", api.address)
+        .unwrap();
     let mut response = Vec::new();
     connection.read_to_end(&mut response).unwrap();
     let body_at = response.windows(4).position(|bytes| bytes == b"\r\n\r\n").unwrap() + 4;
@@ -375,16 +376,18 @@ fn a_plain_get_gives_a_backup_with_the_level_of_the_cluster_and_all_its_records(
     let job = ["exec", "nightly", "--schedule=@daily", "--zone=UTC", "--endpoints", &endpoint, "--", "false"];
     must_exit(&lockstead(&job), 1);
 
-    let residue = Backup::decode(&fetch(api)).unwrap().residue;
+    let residue = Backup::decode(&fetch(api, "")).unwrap().residue;
     assert_eq!(residue.level, Level::NEWEST);
     let failures: Vec<_> = residue.jobs.list("", "").map(|job| job.notes.failure).collect();
     assert_eq!(failures, [Some(Failure::Exit(1))]);
+    let at_floor = Backup::decode(&fetch(api, "?level=5")).unwrap().residue;
+    assert_eq!((at_floor.level, at_floor.jobs), (Level::FLOOR, residue.jobs));
 
     api.acquire(&json!({"name": "shop", "sequence": 1042})).unwrap().must_be_ok();
     api.post("/v1/admin/locks/pause", &json!({"name": "db", "reason": "freeze"})).unwrap().must_be_ok();
     let home = TempDir::new().unwrap();
     let file = home.path().join("backup");
-    fs::write(&file, fetch(api)).unwrap();
+    fs::write(&file, fetch(api, "")).unwrap();
     let restored = Setup::of(1).with_founder_args(&["--restore", text(&file), "--holders-are-dead"]).start();
     let acquire = |body: Value| insist(&restored.apis(), secs(15), |api| api.acquire(&body));
     acquire(json!({"name": "shop", "sequence": 7})).must_be(409, "superseded");

@@ -3,7 +3,7 @@
 use lockstead_chaos::process::isolated;
 use lockstead_core::{ClusterId, Level, Residue, WallTime};
 use lockstead_raft::Backup;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::clock::secs;
@@ -36,14 +36,33 @@ fn marks(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[test]
-fn a_cluster_from_a_backup_of_level_one_raises_itself_and_needs_no_finish() {
+fn a_cluster_from_a_backup_of_level_one_raises_itself_to_the_floor_and_has_steps_after_the_finish() {
     let home = TempDir::new().unwrap();
     let cluster = at_level_one(&home, 3);
     let (leader, [follower, _]) = cluster.leader_and_others();
     check(&cluster, follower, &["acquire", "--any-of", "a,b"], 0, "");
+    assert_eq!(marks(&cluster), [Level::FLOOR.0; 3]);
+    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(1.0));
+
+    let recipe: [&[&str]; 3] = [
+        &["acquire", "L", "--owner", "run", "--newest", "7"],
+        &["release", "L", "--owner", "run"],
+        &["acquire", "L", "--owner", "run"],
+    ];
+    for (through, args) in [leader, follower].into_iter().flat_map(|id| recipe.map(|args| (id, args))) {
+        check(&cluster, through, args, 77, "level 6. Upgrade all nodes, then run `lockstead upgrade finish`");
+    }
+    let acquires = [json!({"name": "L", "owner": "run", "sequence": 7}), json!({"name": "M", "owner": "run"})];
+    let batch = json!({"operations": acquires.map(|body| json!({"acquire": body}))});
+    let answers = &cluster.api(follower).post("/v1/locks/batch", &batch).unwrap().body["answers"];
+    assert_eq!((&answers[0]["body"]["error"]["code"], &answers[1]["status"]), (&json!("needs_upgrade"), &json!(200)));
+    cluster.api(leader).get("L").unwrap().must_be(404, "not_held");
+
+    check(&cluster, follower, &["upgrade", "finish"], 0, &format!("level {NEWEST}"));
     assert_eq!(marks(&cluster), [NEWEST; 3]);
-    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(0.0));
-    check(&cluster, follower, &["upgrade", "status", "--json"], 0, &format!(r#""level":{NEWEST}"#));
+    for args in recipe {
+        check(&cluster, follower, args, 0, "");
+    }
     check(&cluster, follower, &["upgrade", "finish"], 0, &format!("already at level {NEWEST}"));
 }
 

@@ -47,9 +47,9 @@ async fn the_raise_reaches_a_node_as_an_entry_or_in_a_snapshot_and_outlasts_a_re
     until("node 3 has installed it", || label(&cluster, 3) > 0).await;
     cluster.restart(1).await;
     for id in 1..=3 {
-        until("it is at the newest level and knows the hold", || {
+        until("it is at the floor and knows the hold", || {
             let held = cluster.node(id).read_now(|table| table.holds(&lock("L")).first().map(|hold| hold.fence));
-            levels(&cluster, id) == (Level::NEWEST, Level::NEWEST) && held == Ok(Some(grant.fence))
+            levels(&cluster, id) == (Level::FLOOR, Level::FLOOR) && held == Ok(Some(grant.fence))
         })
         .await;
     }

@@ -382,6 +382,40 @@ fn changes_of_notes_and_their_outcomes_lie_in_these_bytes() {
 }
 
 #[test]
+fn steps_and_their_outcomes_lie_in_these_bytes_and_need_level_six() {
+    use lockstead_core::{KeyName, Level, OwnerName, StepChange, StepId, StepReport};
+    let (id, id_bytes) = (StepId(Token([0xab; 16])), "ab".repeat(16));
+    let step = |change| Op::Step(lock(), OwnerName::parse("o").unwrap(), change);
+    for (change, bytes) in [
+        (StepChange::Find, "00".to_owned()),
+        (StepChange::Begin(id, Some(Ttl::DEFAULT)), format!("01 {id_bytes} 01 fb3075")),
+        (StepChange::Renew(id, None), format!("02 {id_bytes} 00")),
+        (StepChange::End(id), format!("03 {id_bytes}")),
+        (StepChange::Release(Fence(7)), "04 07".to_owned()),
+    ] {
+        check_equal(&PeerCall::decide(Caller::Trusted, step(change)), &format!("0d 00 0c {LOCK} 016f {bytes} 00"));
+    }
+    for (outcome, bytes) in [
+        (Outcome::Steps(StepReport { fence: Fence(7), is_released: true, steps: 2 }), "1e 07 01 02"),
+        (Outcome::OwnedWith(KeyName::parse("k").unwrap()), "1f 016b"),
+        (Outcome::LimitExceeded { what: Limited::Steps, limit: 1, current: 2 }, "02 0a 01 02"),
+    ] {
+        check_equal(&decided(outcome), &format!("0e {bytes} 05"));
+    }
+    check_equal(&TermsView { is_released: true, ..TermsView::default() }, "0101 00 04");
+
+    let acquire = |owner: Option<&str>| {
+        let body = serde_json::json!({"name": "a", "owner": owner, "sequence": 7});
+        Op::Acquire(serde_json::from_value::<lockstead_api::AcquireRequest>(body).unwrap().check(60_000).unwrap())
+    };
+    let level = |ops| PeerCall::decide_all(Caller::Trusted, ops).level();
+    for newer in [step(StepChange::Find), acquire(Some("o"))] {
+        assert_eq!([level(vec![newer.clone()]), level(vec![acquire(None), newer])], [Level::SIX; 2]);
+    }
+    assert_eq!(level(vec![acquire(None); 2]), Level::FLOOR);
+}
+
+#[test]
 fn terms_and_grants_from_pools_lie_in_these_bytes() {
     let terms = TermsView { locks: vec![lock()], ..TermsView::default() };
     for (via, is_pool, kind) in [
