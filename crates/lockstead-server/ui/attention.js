@@ -235,5 +235,7 @@ function obstacle(lock, { now }) {
     program(holder),
     others > 0 && `, beside ${counted(others, "other holder")}`,
     ".",
+    holder.released &&
+      " That hold is released, and ends with its running steps.",
   ];
 }

@@ -140,12 +140,14 @@ export function terms(party, name, pool) {
 }
 
 /** @param {Holder} holder */
-export function state({ cooldown, done }) {
+export function state({ cooldown, done, released }) {
   if (cooldown)
     return badge(
       cooldown.why === "broken" ? "Broken" : "Expired",
       cooldown.why === "broken" ? "bad" : "warn",
     );
+  if (released)
+    return [badge("Released", "info"), detail("held until its steps end")];
   return done ? badge("Done", "good") : badge("Held", "info");
 }
 

@@ -28,6 +28,8 @@ export interface Holder extends Party {
   expires_in_ms: number;
   cooldown: { why: string; reason: string | null } | null;
   done: boolean;
+  /** The hold lasts only for its running steps. */
+  released?: boolean;
 }
 
 export interface Waiter extends Party {

@@ -1,6 +1,7 @@
 // The page's account of why clients wait: facts, guesses, refusals and the timeline. test_page.py runs it.
 
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -207,5 +208,35 @@ test("the timeline names its clients, and its axis spans only their holds", asyn
     const last = await page.locator(".timeline rect").last().boundingBox();
     assert.ok(Math.abs(last.x + last.width - first.x - axis.width) < 8);
     assert.match(await page.innerText(".ticks"), /:\d\d\.\d{3}/);
+  });
+});
+
+test("a released hold is shown until its last step ends", async (t) => {
+  const node = await Cluster.start({ nodes: 1 });
+  t.after(() => node.stop());
+  const hold = { name: "deploy/shop", owner: "acme/shop/1042" };
+  const step = (change) => node.call("/v1/locks/step", { ...hold, ...change });
+  const id = randomBytes(16).toString("hex");
+  const { fence } = await node.acquire(hold.name, hold);
+  await step({ begin: id });
+  node.wait(hold.name, { ...waitedFor(300), ...by("next") });
+
+  const url = `${node.url()}/ui#/lock?name=${hold.name}`;
+  await withTab(context, url, async (page) => {
+    await row(page, "Holders", hold.owner, "Held").waitFor();
+    await assertAbsent(page, /its steps/);
+
+    await step({ release: fence });
+    const released = [hold.owner, "Released", "held until its steps end"];
+    await row(page, "Holders", ...released).waitFor();
+    await assertAccessible(page);
+    await go(page, "#/overview");
+    await says(page, "is released, and ends with its running steps");
+    await go(page, "#/locks");
+    await row(page, "Locks", ...released).waitFor();
+
+    await step({ end: id });
+    await row(page, "Locks", "next", "Held").waitFor();
+    await assertAbsent(page, /its steps/);
   });
 });
