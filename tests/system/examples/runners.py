@@ -5,14 +5,13 @@ They run one job at a time, and ignore the keys that choose a branch or a runner
 but those don't send the services' signals.
 """
 
-import operator
 import os
 import re
 import shlex
 import signal
 import subprocess
+from collections.abc import Generator, Iterable
 from contextlib import ExitStack, suppress
-from dataclasses import dataclass
 from graphlib import TopologicalSorter
 from pathlib import Path
 from string import Template
@@ -21,6 +20,8 @@ from tests.support.examples.blocks import BLOCK
 from tests.support.expect import PATIENCE, eventually
 from tests.support.product import under_test
 
+EXPRESSION = re.compile(r"\$\{\{ (\S+) \}\}")
+
 
 def printed(heading: str) -> str:
     """The first code block below this heading of docs/pipelines.md."""
@@ -28,11 +29,29 @@ def printed(heading: str) -> str:
     return BLOCK.search(page, page.index(f"\n## {heading}\n"))[3]
 
 
-@dataclass
+# Starts each shell of a job once the one before has ended, and returns the job's exit code.
+type Shells = Generator[subprocess.Popen, None, int]
+
+
 class Job:
-    script: str
-    # Its `if` on GitHub, or its `when` on GitLab. Without one, it runs only if the earlier jobs succeeded.
-    condition: str | None
+    """A job that has started. It goes on to its next shell only in `poll` and `wait`."""
+
+    def __init__(self, shells: Shells) -> None:
+        self.shells = shells
+        self.shell = next(shells)
+        self.code: int | None = None
+
+    def poll(self) -> int | None:
+        while self.code is None and self.shell.poll() is not None:
+            try:
+                self.shell = next(self.shells)
+            except StopIteration as end:
+                self.code = end.value
+        return self.code
+
+    def wait(self) -> int:
+        eventually("the job ends", lambda: self.poll() is not None, within=PATIENCE)
+        return self.code
 
 
 class Run:
@@ -49,38 +68,53 @@ class Run:
         self.variables = variables
         self.stack = stack
         self.jobs = self.read_jobs()
+        self.is_cancelled = False
+        # Those of GitHub's steps and jobs, by the expressions that read them.
+        self.outputs: dict[str, str] = {}
         self.log = folder / "log"
         self.log.touch()
         # Pytest shows this only if the test fails.
         stack.callback(lambda: print(self.log.read_text()))
 
-    def read_jobs(self) -> dict[str, Job]:
+    def read_jobs(self) -> dict[str, dict]:
         """The jobs in the order in which they run. Fails if two could run at once."""
         raise NotImplementedError
 
-    def is_met(self, condition: str, results: dict[str, str]) -> bool:
-        """Evaluates a job's condition. The results of the earlier jobs are in GitHub's words."""
+    def is_due(self, job: str, codes: dict[str, int]) -> bool:
+        """Whether the job runs after earlier ones with these exit codes."""
         raise NotImplementedError
 
-    def start(self, job: str) -> subprocess.Popen:
+    def shells(self, job: str) -> Shells:
         raise NotImplementedError
 
-    def cancel(self, shell: subprocess.Popen) -> None:
+    def send_cancel(self, shell: subprocess.Popen) -> None:
+        raise NotImplementedError
+
+    def start(self, job: str) -> Job:
+        return Job(self.shells(job))
+
+    def cancel(self, job: Job) -> None:
         """Sends the first signal of a cancel."""
-        raise NotImplementedError
+        self.is_cancelled = True
+        self.send_cancel(job.shell)
+
+    def retry(self) -> None:
+        self.attempt += 1
+        self.is_cancelled = False
 
     def run(self, *jobs: str) -> dict[str, int]:
         """Runs these jobs, or all. Returns the exit codes of those that were not skipped."""
-        codes: dict[str, int] = {}
-        results = dict.fromkeys(self.jobs, "success")
-        for job in jobs or self.jobs:
-            condition = self.jobs[job].condition
-            is_due = self.is_met(condition, results) if condition else not any(codes.values())
-            if is_due:
-                codes[job] = self.start(job).wait(PATIENCE)
-                results[job] = "failure" if codes[job] else "success"
-            else:
-                results[job] = "skipped"
+        return self.run_after({}, jobs or self.jobs)
+
+    def finish(self, first_job: Job) -> dict[str, int]:
+        """Like `run` for all jobs, of which the first has already started."""
+        first, *later = self.jobs
+        return self.run_after({first: first_job.wait()}, later)
+
+    def run_after(self, codes: dict[str, int], jobs: Iterable[str]) -> dict[str, int]:
+        for job in jobs:
+            if self.is_due(job, codes):
+                codes[job] = self.start(job).wait()
         return codes
 
     def spawn(self, words: list[str], stdin: str, variables: dict[str, str]) -> subprocess.Popen:
@@ -128,32 +162,53 @@ class Run:
 class GitHub(Run):
     HEADING = "GitHub Actions"
 
-    def read_jobs(self) -> dict[str, Job]:
+    def read_jobs(self) -> dict[str, dict]:
         declared = self.pipeline["jobs"]
-        graph = TopologicalSorter({name: job.get("needs", []) for name, job in declared.items()})
+        needs = {name: job.get("needs", []) for name, job in declared.items()}
+        graph = TopologicalSorter({name: [each] if isinstance(each, str) else each for name, each in needs.items()})
         graph.prepare()
         jobs = {}
         while graph.is_active():
             [name] = graph.get_ready()
-            [script] = [step["run"] for step in declared[name]["steps"] if "run" in step]
-            jobs[name] = Job(script, declared[name].get("if"))
+            jobs[name] = declared[name]
             graph.done(name)
         return jobs
 
-    def is_met(self, condition: str, results: dict[str, str]) -> bool:
-        assert condition.startswith("always()"), "GitHub adds `success() &&` to a condition without a status function"
-        in_python = {
-            r"needs\.\*\.result": "results.values()",
-            r"needs\.(\w+)\.result": r"results['\1']",
-            "&&": "and",
-            r"\|\|": "or",
-            "!(?!=)": "not ",
-        }
-        for pattern, replacement in in_python.items():
-            condition = re.sub(pattern, replacement, condition)
-        return eval(condition, {"always": lambda: True, "contains": operator.contains, "results": results})
+    def is_due(self, job: str, codes: dict[str, int]) -> bool:
+        return self.is_met(self.jobs[job].get("if"), codes.values())
 
-    def start(self, job: str) -> subprocess.Popen:
+    def is_met(self, condition: str | None, earlier_codes: Iterable[int]) -> bool:
+        if condition == "always()":
+            return True
+        # GitHub adds `success() &&` to a condition without a status function.
+        if self.is_cancelled or any(earlier_codes):
+            return False
+        if condition is None:
+            return True
+        output, value = re.fullmatch(r"(\S+) != '(\w+)'", condition).groups()
+        return self.outputs.get(output) != value
+
+    def shells(self, job: str) -> Shells:
+        script = self.folder / f"{job}.step"
+        output = self.folder / f"{job}.output"
+        variables = self.variables_of_a_step() | {"GITHUB_OUTPUT": str(output)}
+        for step in self.jobs[job]["steps"]:
+            if "run" not in step or ("if" in step and not self.is_met(step["if"], [])):
+                continue
+            script.write_text(step["run"])
+            output.write_text("")
+            shell = self.spawn(["bash", "-e", str(script)], "", variables)
+            yield shell
+            if shell.returncode:
+                return shell.returncode
+            for line in output.read_text().splitlines():
+                name, value = line.split("=", 1)
+                self.outputs[f"steps.{step['id']}.outputs.{name}"] = value
+        for name, value in self.jobs[job].get("outputs", {}).items():
+            self.outputs[f"needs.{job}.outputs.{name}"] = self.outputs.get(EXPRESSION.fullmatch(value)[1], "")
+        return 0
+
+    def variables_of_a_step(self) -> dict[str, str]:
         variables = self.variables | {"GITHUB_RUN_ID": str(self.number)}
         context = {
             "github.repository": "acme/shop",
@@ -163,12 +218,10 @@ class GitHub(Run):
             "secrets.LOCKSTEAD_KEY": variables.pop("LOCKSTEAD_KEY"),
         }
         for name, value in self.pipeline["env"].items():
-            variables[name] = re.sub(r"\$\{\{ (\S+) \}\}", lambda found: context[found[1]], value)
-        script = self.folder / f"{job}.step"
-        script.write_text(self.jobs[job].script)
-        return self.spawn(["bash", "-e", str(script)], "", variables)
+            variables[name] = EXPRESSION.sub(lambda found: context[found[1]], value)
+        return variables
 
-    def cancel(self, shell: subprocess.Popen) -> None:
+    def send_cancel(self, shell: subprocess.Popen) -> None:
         shell.send_signal(signal.SIGINT)
 
 
@@ -178,26 +231,34 @@ class GitLabShell(Run):
     HEADING = "GitLab"
     SHELL = "bash", "-o", "pipefail"
 
-    def read_jobs(self) -> dict[str, Job]:
-        declared = {name: job for name, job in self.pipeline.items() if "script" in job}
+    def read_jobs(self) -> dict[str, dict]:
+        declared = {name: self.pipeline[job["extends"]] | job for name, job in self.pipeline.items() if "script" in job}
         jobs = {}
         for stage in self.pipeline["stages"]:
             [name] = [name for name, job in declared.items() if job["stage"] == stage]
-            jobs[name] = Job("\n".join(declared[name]["script"]), declared[name].get("when"))
+            jobs[name] = declared[name]
         return jobs
 
-    def is_met(self, condition: str, results: dict[str, str]) -> bool:
-        return condition == "always"
+    def is_due(self, job: str, codes: dict[str, int]) -> bool:
+        passed = (code in (0, self.jobs[name]["allow_failure"]["exit_codes"]) for name, code in codes.items())
+        return not self.is_cancelled and all(passed)
 
-    def start(self, job: str) -> subprocess.Popen:
-        predefined = {"CI_PROJECT_PATH": "acme/shop", "CI_PIPELINE_ID": str(self.number)}
+    def shells(self, job: str) -> Shells:
+        shell = self.start_lines(self.jobs[job]["script"], "running")
+        yield shell
+        status = "canceled" if self.is_cancelled else "failed" if shell.returncode else "success"
+        yield self.start_lines(self.jobs[job]["after_script"], status)
+        return shell.returncode
+
+    def start_lines(self, lines: list[str], status: str) -> subprocess.Popen:
+        predefined = {"CI_PROJECT_PATH": "acme/shop", "CI_PIPELINE_ID": str(self.number), "CI_JOB_STATUS": status}
         own = {name: Template(value).substitute(predefined) for name, value in self.pipeline["variables"].items()}
         # The commands run in a subshell, with an empty pipe as their stdin. The parentheses are those of
         # FF_USE_NEW_BASH_EVAL_STRATEGY. Without them, bash turns the exit code of every failure into 1.
-        script = f"trap exit HUP TERM\n: | (eval {shlex.quote(self.jobs[job].script)})\n"
+        script = f"trap exit HUP TERM\n: | (eval {shlex.quote('\n'.join(lines))})\n"
         return self.spawn([*self.SHELL, "-e"], script, self.variables | predefined | own)
 
-    def cancel(self, shell: subprocess.Popen) -> None:
+    def send_cancel(self, shell: subprocess.Popen) -> None:
         os.killpg(shell.pid, signal.SIGTERM)
 
 
@@ -206,6 +267,6 @@ class GitLabDocker(GitLabShell):
 
     SHELL = ("sh",)
 
-    def cancel(self, shell: subprocess.Popen) -> None:
+    def send_cancel(self, shell: subprocess.Popen) -> None:
         """Each process gets SIGTERM, the newest first. The real runner also waits up to 6 s for each."""
         self.signal_all(signal.SIGTERM)

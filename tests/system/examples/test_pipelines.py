@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -18,18 +17,17 @@ from tests.support.examples.blocks import examples_of
 from tests.support.expect import PATIENCE, eventually
 from tests.support.product import under_test
 from tests.support.tools import Conda, Debian, Pypi
-from tests.system.examples.runners import GitHub, GitLabDocker, GitLabShell, Run, printed
+from tests.system.examples.runners import GitHub, GitLabDocker, GitLabShell, Job, Run, printed
 
 YAML = Pypi("pyyaml==6.0.5")
 LOCK = "deploy/shop"
-ALL_PASS = {"lock": 0, "migrate": 0, "deploy": 0, "unlock": 0}
 # The stand-in for both scripts. It only notes signals, so the test decides how long its clean-up takes.
 STEP = """#!/bin/sh
 trap ': >got-int' INT
 trap ': >got-term' TERM
 echo "$0 $LOCKSTEAD_FENCE" >>steps
 while [ -e busy ]; do sleep 0.02; done
-[ ! -e broken ] || exit 3
+[ ! -e "broken-${0#./}" ] || exit 3
 : >finished
 """
 
@@ -53,10 +51,7 @@ class Project:
         }
 
     def new_run(self, runner: type[Run], ttl: str = "10m", number: int | None = None) -> Run:
-        """Its `release` has no `--wait`, which would add 5 s to most tests."""
-        pipeline, releases = re.subn(r"(lockstead release .*) --wait \w+", r"\1", printed(runner.HEADING))
-        assert releases == 1, "the recipe must give `release` a --wait"
-        return self.run_of(pipeline.replace("--ttl 10m", f"--ttl {ttl}"), runner, number)
+        return self.run_of(printed(runner.HEADING).replace("--ttl 10m", f"--ttl {ttl}"), runner, number)
 
     def run_of(self, pipeline: str, runner: type[Run], number: int | None = None) -> Run:
         number = number or next(self.numbers)
@@ -81,13 +76,6 @@ def project(program: Path, cluster: Cluster, tmp_path: Path) -> Iterator[Project
         yield Project(program, cluster, tmp_path, stack)
 
 
-@pytest.fixture
-def ordered_project(program: Path, project: Project, cluster: Cluster) -> Project:
-    scopes = f"--allow=acquire:{LOCK}", "--allow=acquire:order/shop"
-    project.variables["LOCKSTEAD_KEY"] = cluster.leader().output(program, "key", "new", "ordered", *scopes).strip()
-    return project
-
-
 @cache
 def parse(text: str) -> dict:
     to_json = "import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)"
@@ -98,24 +86,26 @@ def steps(run: Run) -> list[str]:
     return (run.folder / "steps").read_text().splitlines()
 
 
-def start_long_migration(run: Run) -> subprocess.Popen:
+def start_long_migration(run: Run) -> Job:
     (run.folder / "busy").touch()
-    assert run.run("lock") == {"lock": 0}
-    shell = run.start("migrate")
-    eventually("the migration starts or fails", lambda: steps(run) or shell.poll() is not None, within=PATIENCE)
+    job = run.start("migrate")
+    eventually("the migration starts or fails", lambda: steps(run) or job.poll() is not None, within=PATIENCE)
     assert steps(run)
-    return shell
+    return job
 
 
-def newest_only(project: Project, runner: type[Run], number: int) -> Run:
-    """A run with the line of "Deploy only the newest build" in both of its places."""
-    line = printed("Deploy only the newest build")
-    if runner is GitHub:
-        line = line.replace("$CI_PIPELINE_ID", "$GITHUB_RUN_ID")
-    run = project.new_run(runner, number=number)
-    for job in "lock", "migrate":
-        run.jobs[job].script = line + run.jobs[job].script
-    return run
+def all_pass(run: Run) -> dict[str, int]:
+    return dict.fromkeys(run.jobs, 0)
+
+
+def outdated(run: Run) -> dict[str, int]:
+    """The exit codes of an outdated build. On both services, its pipeline passes."""
+    return {"migrate": 0, "unlock": 0} if isinstance(run, GitHub) else {"migrate": 79, "deploy": 79}
+
+
+def released(cluster: Cluster) -> list[bool]:
+    """For each holder, whether it lasts only for its steps."""
+    return [holder.get("released", False) for holder in cluster.get(LOCK)["holders"]]
 
 
 def printed_rollback() -> str:
@@ -128,128 +118,138 @@ def until_noted(run: Run, pattern: str) -> None:
 
 
 @pytest.mark.needs(Conda("actionlint=1.7.12"), Debian("shellcheck"))
-def test_the_workflow_passes_actionlint(tmp_path: Path) -> None:
-    settings = tmp_path / "actionlint.yaml"
-    settings.write_text("self-hosted-runner: {labels: [lock]}")
-    command = ["actionlint", "-config-file", settings, "-"]
-    subprocess.run(command, input=printed(GitHub.HEADING), text=True, timeout=PATIENCE, check=True)
-
-
-def test_github_unlocks_unless_a_step_was_cancelled(project: Project) -> None:
-    run = project.new_run(GitHub)
-
-    def unlocks(*results: str) -> bool:
-        return run.is_met(run.jobs["unlock"].condition, dict(zip(("lock", "migrate", "deploy"), results, strict=True)))
-
-    assert unlocks("success", "success", "success")
-    assert unlocks("failure", "skipped", "skipped")
-    assert unlocks("success", "failure", "skipped")
-    assert unlocks("success", "success", "failure")
-    assert not unlocks("success", "success", "cancelled")
-    # GitHub doesn't document the result of a job that a cancel has kept from starting.
-    for never_started in "skipped", "cancelled":
-        assert unlocks("cancelled", never_started, never_started)
-        assert not unlocks("success", "cancelled", never_started)
+def test_the_workflow_passes_actionlint() -> None:
+    subprocess.run(["actionlint", "-"], input=printed(GitHub.HEADING), text=True, timeout=PATIENCE, check=True)
 
 
 @on_each_runner
 def test_no_run_gets_between_the_jobs_of_another(runner: type[Run], project: Project, cluster: Cluster) -> None:
     first = project.new_run(runner)
-    assert first.run("lock") == {"lock": 0}
+    assert first.run("migrate") == {"migrate": 0}
     [fence] = cluster.get(LOCK)["fences"]
-    assert not re.search("[0-9a-f]{32}", first.log.read_text()), "the log must not have the token"
     second = project.new_run(runner)
-    waiting = second.start("lock")
+    waiting = second.start("migrate")
     cluster.until_waiting(LOCK, 1)
 
-    for job in "migrate", "deploy", "unlock":
-        assert cluster.get(LOCK)["fences"] == [fence]
-        assert first.run(job) == {job: 0}
+    assert not any(first.run(*list(first.jobs)[1:]).values())
     assert steps(first) == [f"./migrate.sh {fence}", f"./deploy.sh {fence}"]
-    assert waiting.wait(PATIENCE) == 0
-    assert second.run("migrate") == {"migrate": 0}
+    assert not re.search("[0-9a-f]{32}", first.log.read_text()), "the log must have no token and no step's ID"
+    assert second.finish(waiting) == all_pass(second)
+    assert cluster.get(LOCK)["fences"] == []
 
 
 @pytest.mark.parametrize("runner", [GitHub, GitLabShell])
+@pytest.mark.parametrize("job", ["migrate", "deploy"])
 def test_a_failed_run_releases_and_only_a_whole_rerun_deploys(
-    runner: type[Run], project: Project, cluster: Cluster
+    runner: type[Run], job: str, project: Project, cluster: Cluster
 ) -> None:
     run = project.new_run(runner)
-    (run.folder / "broken").touch()
-    assert run.run() == {"lock": 0, "migrate": 3, "unlock": 0}
+    (run.folder / f"broken-{job}.sh").touch()
+    assert run.run()[job] == 3
+    assert steps(run)[-1].startswith(f"./{job}.sh")
     assert cluster.get(LOCK)["fences"] == []
 
-    (run.folder / "broken").unlink()
-    run.attempt += 1
-    assert run.run("migrate", "deploy", "unlock") == {"migrate": 76, "unlock": 0}
-    assert len(steps(run)) == 1
+    (run.folder / f"broken-{job}.sh").unlink()
+    run.retry()
+    assert run.run("deploy") == {"deploy": 76}
 
-    run.attempt += 1
+    run.retry()
     rerun = run if runner is GitHub else project.new_run(runner)
-    assert rerun.run() == ALL_PASS
+    assert rerun.run() == all_pass(rerun)
     assert cluster.get(LOCK)["fences"] == []
 
 
 @on_each_runner
 def test_a_cancel_ends_the_wait_and_spares_the_holder(runner: type[Run], project: Project, cluster: Cluster) -> None:
     holder = project.new_run(runner)
-    assert holder.run("lock") == {"lock": 0}
+    migration = start_long_migration(holder)
     run = project.new_run(runner)
-    waiting = run.start("lock")
+    waiting = run.start("migrate")
     cluster.until_waiting(LOCK, 1)
 
     run.cancel(waiting)
-    run.until_idle()
+    if runner is GitHub:
+        # Only the shell has got the signal. After 10 s, the runner kills the job's processes.
+        run.kill()
     cluster.until_waiting(LOCK, 0)
-    assert run.run("unlock") == {"unlock": 0}
-    assert holder.run("migrate", "unlock") == {"migrate": 0, "unlock": 0}
+    assert "deploy" not in run.finish(waiting)
+    assert released(cluster) == [False]
+    (holder.folder / "busy").unlink()
+    assert holder.finish(migration) == all_pass(holder)
     assert cluster.get(LOCK)["fences"] == []
 
 
-@on_each_runner
-def test_a_cancelled_step_cleans_up_under_the_lock(runner: type[Run], project: Project, cluster: Cluster) -> None:
+def test_github_releases_a_lock_that_is_granted_during_the_cancel(project: Project, cluster: Cluster) -> None:
+    held = cluster.hold(LOCK)
+    run = project.new_run(GitHub)
+    waiting = run.start("migrate")
+    cluster.until_waiting(LOCK, 1)
+
+    run.cancel(waiting)
+    cluster.release(held)
+    waiting.wait()
+    assert released(cluster) == [False]
+    assert run.finish(waiting)["unlock"] == 0
+    assert steps(run) == []
+    assert cluster.get(LOCK)["fences"] == []
+
+
+@pytest.mark.parametrize("runner", [GitLabShell, GitLabDocker])
+def test_a_cancelled_step_cleans_up_under_the_released_lock(
+    runner: type[Run], project: Project, cluster: Cluster
+) -> None:
+    """The job's shell ends before its step, so `after_script` runs beside the clean-up."""
     run = project.new_run(runner)
-    run.cancel(start_long_migration(run))
-    until_noted(run, "got-*")
-    (run.folder / "busy").unlink()
-    run.until_idle()
-    assert (run.folder / "finished").exists()
-    assert cluster.get(LOCK)["fences"]
+    migration = start_long_migration(run)
+    run.cancel(migration)
+    until_noted(run, "got-term")
+    assert "deploy" not in run.finish(migration)
+    assert released(cluster) == [True]
 
-    # The user looks up the owner, and runs this job's command.
-    shown = subprocess.check_output(["lockstead", "get", LOCK], env=project.variables, text=True, timeout=PATIENCE)
-    assert f"acme/shop/{run.number}" in shown
-    assert run.run("unlock") == {"unlock": 0}
+    (run.folder / "busy").unlink()
+    cluster.until_free(LOCK)
+    assert (run.folder / "finished").exists()
+
+
+def test_github_unlocks_after_a_cancelled_step_has_cleaned_up(project: Project, cluster: Cluster) -> None:
+    run = project.new_run(GitHub)
+    migration = start_long_migration(run)
+    run.cancel(migration)
+    until_noted(run, "got-int")
+    (run.folder / "busy").unlink()
+    assert run.finish(migration).keys() == {"migrate", "unlock"}
+    assert (run.folder / "finished").exists()
     assert cluster.get(LOCK)["fences"] == []
 
 
-def test_unlock_waits_for_the_processes_of_a_killed_step(project: Project, cluster: Cluster) -> None:
-    """GitLab runs `unlock` after a job's time limit, for example."""
-    run = project.run_of(printed(GitLabShell.HEADING), GitLabShell)
+def test_the_processes_of_a_killed_step_keep_the_released_lock(project: Project, cluster: Cluster) -> None:
+    run = project.run_of(printed(GitHub.HEADING).replace(" -- ", " --grace 1m -- "), GitHub)
     # The script dies with `exec`, but a process that it has started gets time to clean up.
     (run.folder / "migrate.sh").write_text("#!/bin/sh\n./deploy.sh\nexit $?\n")
-    shell = start_long_migration(run)
-    os.killpg(shell.pid, signal.SIGKILL)
+    migration = start_long_migration(run)
+    migration.shell.kill()
     until_noted(run, "got-term")
 
-    assert run.run("unlock") == {"unlock": 0}
-    assert run.processes() == []
-    assert cluster.get(LOCK)["fences"] == []
+    assert run.finish(migration)["unlock"] == 0
+    assert released(cluster) == [True]
+    (run.folder / "busy").unlink()
+    cluster.until_free(LOCK)
+    assert (run.folder / "finished").exists()
 
 
 def test_github_ends_a_step_that_ignores_the_cancel(project: Project, cluster: Cluster) -> None:
     run = project.new_run(GitHub)
-    shell = start_long_migration(run)
-    run.cancel(shell)
+    migration = start_long_migration(run)
+    run.cancel(migration)
     until_noted(run, "got-int")
     # The runner sends these after 7.5 s and 10 s, again only to the process that it has started.
-    shell.terminate()
+    migration.shell.terminate()
     until_noted(run, "got-term")
-    shell.kill()
+    migration.shell.kill()
     run.until_idle()
-    assert cluster.get(LOCK)["fences"]
+    assert released(cluster) == [False]
 
-    assert run.run("unlock") == {"unlock": 0}
+    assert run.finish(migration)["unlock"] == 0
     assert cluster.get(LOCK)["fences"] == []
 
 
@@ -258,60 +258,55 @@ def test_the_lock_of_a_dead_runner_passes_on_after_its_ttl(project: Project, clu
     start_long_migration(dead)
     dead.kill()
     successor = project.new_run(GitHub)
-    assert successor.run("lock") == {"lock": 0}
+    assert successor.run("migrate") == {"migrate": 0}
     [hold] = cluster.ask(f"/v1/locks/history?name={LOCK}")["holds"]
     assert hold["why"] == "expired"
 
     assert dead.run("deploy", "unlock") == {"deploy": 76, "unlock": 0}
-    assert successor.run("migrate") == {"migrate": 0}
+    assert successor.run("deploy") == {"deploy": 0}
 
 
 def test_a_job_with_another_api_key_is_not_the_owner(project: Project, cluster: Cluster) -> None:
     run = project.new_run(GitHub)
-    assert run.run("lock") == {"lock": 0}
+    assert run.run("migrate") == {"migrate": 0}
     run.variables["LOCKSTEAD_KEY"] = cluster.certificates.new_key(cluster.endpoints, "other", f"acquire:{LOCK}")
-    assert run.run("migrate", "unlock") == {"migrate": 76, "unlock": 0}
-    assert steps(run) == []
-    assert cluster.get(LOCK)["fences"]
+    assert run.run("deploy", "unlock") == {"deploy": 76, "unlock": 77}
+    assert len(steps(run)) == 1
+    assert released(cluster) == [False]
 
 
-def test_only_the_newest_build_deploys(ordered_project: Project, cluster: Cluster) -> None:
-    runs = {number: newest_only(ordered_project, GitLabShell, number) for number in range(1001, 1006)}
-    assert runs[1001].run("lock", "migrate") == {"lock": 0, "migrate": 0}
-    outdated = runs[1002].start("lock")
-    cluster.until_place_is_safe(LOCK, 1)
-    operator = ordered_project.new_run(GitLabShell)
+@pytest.mark.parametrize("runner", [GitHub, GitLabShell])
+def test_only_the_newest_build_deploys(runner: type[Run], project: Project, cluster: Cluster) -> None:
+    runs = {number: project.new_run(runner, number=number) for number in range(1001, 1006)}
+    migration = start_long_migration(runs[1001])
+    overtaken = runs[1002].start("migrate")
+    cluster.until_waiting(LOCK, 1)
+    operator = project.new_run(runner)
     (operator.folder / "rollback.sh").symlink_to("deploy.sh")
     rollback = operator.spawn(["sh", "-c", printed_rollback()], "", operator.variables)
     cluster.until_place_is_safe(LOCK, 2)
-    newest = runs[1005].start("lock")
-    cluster.until_waiting(LOCK, 3)
-    for late in 1003, 1004:
-        assert runs[late].run() == {"lock": 75, "unlock": 0}
+    newest = runs[1005].start("migrate")
+    assert runs[1002].finish(overtaken) == outdated(runs[1002])
+    assert runs[1003].run() == outdated(runs[1003])
 
-    assert runs[1001].run("deploy", "unlock") == {"deploy": 0, "unlock": 0}
-    assert outdated.wait(PATIENCE) == 0
-    assert runs[1002].run("migrate", "deploy", "unlock") == {"migrate": 75, "unlock": 0}
+    (runs[1001].folder / "busy").unlink()
+    assert runs[1001].finish(migration) == all_pass(runs[1001])
     assert rollback.wait(PATIENCE) == 0
-    assert newest.wait(PATIENCE) == 0
-    assert runs[1005].run("migrate", "deploy", "unlock") == {"migrate": 0, "deploy": 0, "unlock": 0}
+    assert runs[1005].finish(newest) == all_pass(runs[1005])
+    assert runs[1004].run() == outdated(runs[1004])
 
     everyone = runs | {"rollback": operator}
     fences = {name: int(steps(run)[0].split()[1]) for name, run in everyone.items() if steps(run)}
     assert sorted(fences, key=fences.get) == [1001, "rollback", 1005]
 
 
-def test_a_cancelled_newest_build_refuses_older_ones_and_can_run_again(
-    ordered_project: Project, cluster: Cluster
-) -> None:
-    older = newest_only(ordered_project, GitHub, 1001)
-    assert older.run("lock") == {"lock": 0}
-    newest = newest_only(ordered_project, GitHub, 1002)
-    waiting = newest.start("lock")
-    cluster.until_waiting(LOCK, 1)
-    newest.cancel(waiting)
-    cluster.until_waiting(LOCK, 0)
+def test_a_failed_newest_build_refuses_older_ones_and_can_run_again(project: Project) -> None:
+    older = project.new_run(GitHub)
+    newest = project.new_run(GitHub)
+    (newest.folder / "broken-migrate.sh").touch()
+    assert newest.run() == {"migrate": 3, "unlock": 0}
+    assert older.run() == outdated(older)
 
-    assert older.run("migrate", "deploy", "unlock") == {"migrate": 75, "unlock": 0}
-    newest.attempt += 1
-    assert newest.run() == ALL_PASS
+    (newest.folder / "broken-migrate.sh").unlink()
+    newest.retry()
+    assert newest.run() == all_pass(newest)

@@ -123,9 +123,7 @@ class Act(Run):
         self.process.send_signal(signal.SIGINT)
 
     def expect_a_cancel(self) -> None:
-        # Act reports a cancelled job as failed.
-        self.pipeline = self.pipeline.replace("'cancelled'", "'failure'")
-        # After a cancel, act also skips the steps of later jobs. That would hide a job that must not run.
+        # After a cancel, act skips the steps of later jobs, even in a job with `always()`.
         release = "      - run: lockstead release"
         assert release in self.pipeline
         self.pipeline = self.pipeline.replace(release, "      - if: always()\n        run: lockstead release")
@@ -145,6 +143,10 @@ class GitLabCiLocal(Run):
             *("gitlab-ci-local", "--no-color", f"--ignore-predefined-vars={','.join(predefined)}"),
             *(f"--variable={name}={value}" for name, value in predefined.items()),
         ]
+
+    def succeeds(self) -> bool:
+        """With `allow_failure`, the runner goes on and exits with 0 after any failure. Only its summary obeys `exit_codes`."""
+        return super().succeeds() and "\n FAIL " not in self.log.read_text()
 
     def cancel(self) -> None:
         """The runner only exits, so the signal goes to its whole process group, which includes the job."""

@@ -92,9 +92,10 @@ def test_two_runs_deploy_in_turn(runner: type[Run], project: Project, cluster: C
 
 
 @on_each_runner
-def test_a_failed_step_fails_the_run_and_frees_the_lock(runner: type[Run], project: Project, cluster: Cluster) -> None:
-    # After a failed `migrate`, gitlab-ci-local waits for the skipped `deploy`, and so never starts `unlock`.
-    scripts = ["migrate.sh"] if runner is Act else ["migrate.sh", "deploy.sh"]
+@pytest.mark.parametrize("scripts", [["migrate.sh"], ["migrate.sh", "deploy.sh"]], ids=["migrate", "deploy"])
+def test_a_failed_step_fails_the_run_and_frees_the_lock(
+    runner: type[Run], scripts: list[str], project: Project, cluster: Cluster
+) -> None:
     run = project.new_run(runner)
     (run.folder / f"broken-{scripts[-1]}").touch()
     run.start()
@@ -102,6 +103,24 @@ def test_a_failed_step_fails_the_run_and_frees_the_lock(runner: type[Run], proje
     assert cluster.get(LOCK)["fences"] == []
     [hold] = ended_holds(cluster)
     assert project.steps() == [f"1001 {script} {hold['fence']}" for script in scripts]
+
+
+@on_each_runner
+def test_an_outdated_build_passes_without_deploying(runner: type[Run], project: Project, cluster: Cluster) -> None:
+    holder, overtaken, late, newest = (project.new_run(runner) for _ in range(4))
+    project.start_long_migration(holder)
+    overtaken.start()
+    cluster.until_waiting(LOCK, 1)
+    newest.start()
+    assert overtaken.succeeds()
+
+    (holder.folder / "busy").unlink()
+    assert holder.succeeds()
+    assert newest.succeeds()
+    late.start()
+    assert late.succeeds()
+    assert [step.split()[0] for step in project.steps()] == ["1001", "1001", "1004", "1004"]
+    assert cluster.get(LOCK)["fences"] == []
 
 
 @on_each_runner
@@ -127,19 +146,19 @@ def test_a_cancelled_waiter_leaves_the_queue_and_spares_the_holder(
     assert cluster.get(LOCK)["fences"] == []
 
 
-@on_each_runner
-def test_a_cancelled_step_keeps_the_lock(runner: type[Run], project: Project, cluster: Cluster) -> None:
-    run = project.new_run(runner)
+@pytest.mark.needs(*Act.TOOLS)
+def test_a_cancelled_step_frees_the_lock_on_github(project: Project, cluster: Cluster) -> None:
+    """After a cancel, gitlab-ci-local runs no `after_script`."""
+    run = project.new_run(Act)
     run.expect_a_cancel()
     project.start_long_migration(run)
-    [fence] = cluster.get(LOCK)["fences"]
 
     run.cancel()
     assert not run.succeeds()
-    (run.folder / "busy").unlink()
-    eventually("the run's processes end", lambda: not run.processes(), PATIENCE)
-    assert cluster.get(LOCK)["fences"] == [fence]
-    assert project.steps() == [f"1001 migrate.sh {fence}"]
+    cluster.until_free(LOCK)
+    [hold] = ended_holds(cluster)
+    assert hold["why"] == "released"
+    assert project.steps() == [f"1001 migrate.sh {hold['fence']}"]
 
 
 @pytest.mark.needs(*GitLabCiLocal.TOOLS)
