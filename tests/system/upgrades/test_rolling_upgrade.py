@@ -18,6 +18,7 @@ from tests.support.expect import PATIENCE, eventually, require
 from tests.support.ports import LOOPBACK
 from tests.support.product import LAST_RELEASE
 from tests.system.upgrades.load import Load
+from tests.system.upgrades.old_pipeline import OldPipeline
 from tests.system.upgrades.stored import TTL_MS
 
 # The lowest level at which this version decides requests.
@@ -106,10 +107,11 @@ class Upgrade:
         self.old, self.new = old, new
         self.nodes = nodes
         self.folder = folder
+        self.pipeline = OldPipeline(nodes, old)
 
     def run(self):
         first, second, third = self.nodes
-        with Load(self.nodes, self.old) as load:
+        with Load(self.nodes, self.old) as load, self.pipeline:
             load.check()
             fences = self.take_on_terms()
             level, old_level_max = self.level(), first.ok("/v1/admin/upgrade")["level_max"]
@@ -140,6 +142,7 @@ class Upgrade:
             notes = len(load.stored.pauses), len(load.stored.sequences)
             require((backup["pauses"], backup["sequences"]) == notes, f"the backup lacks notes on locks: {backup}")
             self.old_command_line_takes_a_pause()
+            self.pipeline.finish()
             load.until_job_renews()
             for grant in load.kept:
                 load.renew(grant)
@@ -155,6 +158,7 @@ class Upgrade:
             node.ok("/readyz")
             self.each_leads(load)
             load.check_chain()
+            self.pipeline.check()
 
     def purge_logs(self, load):
         """Makes the first node, which is down, need a snapshot that the other version wrote."""
