@@ -33,6 +33,7 @@ OPTIONS = {
     "also": (None, "on"),
     "any-of": (None, "on"),
     "sequence": (None, "7"),
+    "newest": (None, "7"),
     "owner": (None, *HOLDS, "released"),
     "ca": (None, "on"),
     "key-file": (None, "on"),
@@ -41,7 +42,7 @@ OPTIONS = {
     "exact": (None, "on"),
 }
 # Release 0.3.0 lacks these. The test also runs on it, to show that it finds that release's faults.
-NEWER_OPTIONS = {"leave", "file", "sequence", "owner", "exact"}
+NEWER_OPTIONS = {"leave", "file", "sequence", "newest", "owner", "exact"}
 SCHEDULE_OPTIONS = ("zone", "catch-up", "start-within", "overdue-after")
 
 # The data of these can be read only once. That of a late pipe arrives after the command has started.
@@ -69,8 +70,8 @@ FACTORS = OPTIONS | {
     "warning": (None, "misspelt-variable", "uneven-step"),
     # Somebody else has the lock. A rival that yields releases it once exec waits.
     "rival": (None, "yields", "stays"),
-    # The rival is no holder. It has paused the lock, or has had it with a higher --sequence.
-    "obstacle": (None, "pause", "number"),
+    # The rival is no holder. It has paused the lock, or has had it with a number above --sequence or --newest.
+    "obstacle": (None, "pause", "number", "newer-build"),
 }
 PLAIN = {factor: values[0] for factor, values in FACTORS.items()}
 
@@ -114,8 +115,9 @@ REFUSED = [
     (on("permits"), off("limit")),
     (on("also"), on("any-of")),
     *excludes(on("sequence"), "schedule", "shared", "limit", "any-of"),
-    *excludes(among("endpoints", "file"), "sequence", "owner"),
-    *excludes(on("owner"), "wait", "ttl", "delay", "label", "shared", "limit", "permits", "also", "any-of", "sequence"),
+    *excludes(on("newest"), "schedule", "shared", "limit", "any-of", "sequence"),
+    *excludes(among("endpoints", "file"), "sequence", "newest", "owner"),
+    *excludes(on("owner"), "wait", "delay", "label", "shared", "limit", "permits", "also", "any-of", "sequence"),
     *excludes(on("owner"), "keep", "schedule", *SCHEDULE_OPTIONS, "repeat", "skip-ok", "file"),
 ]
 # These can't be set up, or would rightly never end.
@@ -128,7 +130,8 @@ IMPOSSIBLE = [
     (on("obstacle"), off("rival")),
     (on("obstacle"), among("endpoints", "file")),
     (among("obstacle", "number"), off("sequence")),
-    (among("obstacle", "number"), among("rival", "yields")),
+    (among("obstacle", "newer-build"), off("newest")),
+    (among("obstacle", "number", "newer-build"), among("rival", "yields")),
 ]
 
 # One factor can mask another: --retries does nothing if a signal ends the first run. So a pair counts only in a row
@@ -175,6 +178,8 @@ GROUPS = [
     ("rival", "skip-ok", "wait", "endpoints"),
     ("obstacle", "skip-ok", "wait", "schedule"),
     ("rival", "obstacle", "skip-ok", "sequence"),
+    ("rival", "obstacle", "skip-ok", "newest"),
+    ("owner", "obstacle", "newest"),
 ]
 
 

@@ -99,7 +99,8 @@ def acquire_for_owner(row, site, locks):
     """Takes the hold that exec is to join, and returns its grant. An owner is tied to the row's credentials."""
     terms = {"shared": {"shared": "on"}, "semaphore": {"limit": "3", "permits": "2"}, "several": {"also": "on"}}
     identity = {name: row[name] for name in ("owner", "endpoints", "ca", "key-file", "cert")}
-    request = PLAIN | identity | terms.get(row["owner"], {}) | {"ttl": "10m"}
+    number = {} if row["owner"] in ("shared", "semaphore") else {"newest": row["newest"]}
+    request = PLAIN | identity | number | terms.get(row["owner"], {}) | {"ttl": "10m"}
     words = [site.binary, "acquire", locks.names[0], "--print=json", *options(request, site, locks, None)]
     return json.loads(subprocess.check_output(words, env=environment(request, site), timeout=PATIENCE_S))
 

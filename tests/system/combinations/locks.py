@@ -13,7 +13,7 @@ class ClusterLocks:
         for name in self.names:
             if self.obstacle == "pause":
                 self.cluster.ask("/v1/admin/locks/pause", {"name": name, "reason": "a test"})
-            elif self.obstacle == "number":
+            elif self.obstacle in ("number", "newer-build"):
                 self.cluster.release(self.cluster.hold(name, sequence=8))
             self.taken.append(name if self.obstacle else self.cluster.hold(name))
 

@@ -177,11 +177,14 @@ def exit_codes(trial, row):
         if row["rival"] != "stays" and row["ending"] in UNSTARTABLE:
             return fitting | codes[trial.idle_signal] | {EXIT_CODES[row["ending"]]}
         return fitting
+    if row["obstacle"] == "newer-build":
+        return {0 if row["skip-ok"] else 79}
     if row["owner"] == "released":
         return {76}
     if row["rival"] == "stays":
         # --skip-ok must not hide a pause, or a rival that runs no period or no higher sequence number.
-        does_the_work = row["obstacle"] == ("number" if row["sequence"] else None) and not row["schedule"]
+        has_number = row["sequence"] or row["newest"]
+        does_the_work = row["obstacle"] == ("number" if has_number else None) and not row["schedule"]
         return {0 if row["skip-ok"] and does_the_work else 75}
     if last:
         return {exit_code_of(last, row) or (2 if is_used_up else 0)}

@@ -116,7 +116,7 @@ def test_a_correct_timeout_gets_no_hint(node):
 
 @pytest.mark.parametrize("ttl", ["0", "0s", "-1"])
 def test_a_ttl_of_zero_gets_a_warning(node, ttl):
-    for command in "acquire", "renew":
+    for command in "acquire --print token", "renew":
         assert "not forever" in said(node, f"{command} zero --owner me --ttl {ttl}", 0)
         assert "warning" not in said(node, f"{command} zero --owner me", 0)
     assert "not forever" in said_on_a_terminal(node, f"exec free --ttl {ttl} -- true")
@@ -178,6 +178,25 @@ def test_a_discarded_token_names_owner(node):
     assert refused.returncode == 2
     assert b"--owner" in refused.stderr
     subprocess.run([*line, "--owner=me"], check=True, **options)
+
+
+def test_a_second_acquire_of_an_owner_names_both_ways_on(node):
+    said(node, "acquire twice --owner me", 0)
+    message = said(node, "acquire twice --owner me", 75)
+    assert "owner" in message
+    assert "--print token" in message
+
+
+@pytest.mark.parametrize("line", ["acquire restarted --newest 3", "exec restarted --newest 3 --skip-ok -- true"])
+def test_a_restarted_numbering_is_not_called_outdated(node, line):
+    said(node, "exec restarted --newest 1042 -- true", 0)
+    message = said(node, line, 75)
+    assert "sequence reset" in message
+    assert "--sequence" not in message
+
+
+def test_a_file_lock_refuses_newest_by_its_name(node, tmp_path):
+    assert "--newest needs a cluster" in said(node, f"exec a --endpoints file://{tmp_path} --newest 7 -- true", 2)
 
 
 def test_dev_ends_with_the_address_of_the_page(program):

@@ -5,6 +5,7 @@ LOCKSTEAD_TEST_SEED=N picks other requests, and LOCKSTEAD_TEST_EXAMPLES=N sets t
 
 import json
 import os
+from pathlib import Path
 
 import pytest
 
@@ -41,3 +42,9 @@ def test_every_response_is_documented_and_none_is_a_server_error(program, tmp_pa
         options = [*OPTIONS, f"--url={node.url}", f"--seed={seed}", f"--max-examples={examples}"]
         run("schemathesis", "run", "openapi.json", *options, cwd=tmp_path, timeout=3_600)
         assert node.is_running
+
+
+def test_the_responses_about_steps_are_documented(program, tmp_path):
+    """Made-up requests never name an owner's hold, so they get only refusals from that route."""
+    with Cluster(1, program, tmp_path / "cluster") as cluster:
+        run("python3", Path(__file__).with_name("steps.py"), cluster.endpoints, cwd=tmp_path)
