@@ -238,8 +238,8 @@ fn a_release_waits_for_the_processes_of_a_killed_step() {
     let mut job = step(&cluster, &fence, "--grace 5m", "(trap \"\" TERM; echo; read a <&3) & wait");
     job.prints();
     job.send(Signal::KILL);
-    let released = words(&cluster.apis(), "release L --owner run --wait 0").must_exit(75);
-    must_contain(&released.stderr, &["stays taken until the end of 1 running step"]);
+    let timed_out = words(&cluster.apis(), "release L --owner run --wait 0").must_exit(75);
+    must_contain(&timed_out.stderr, &["stays taken until the end of 1 running step"]);
     words(&cluster.apis(), &format!("check L {fence}")).must_exit(0);
 
     let releases = [waiting_release(&cluster), waiting_release(&cluster)];
