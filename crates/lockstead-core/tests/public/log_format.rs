@@ -3,6 +3,7 @@
 use lockstead_core::jobs::{Failure, Job, JobExtra, JobNotes, Jobs, Pause, Run, RunResult, Schedule, Span};
 use lockstead_core::name::{CronExpression, ZoneName};
 use lockstead_core::record::{BATCH_HEADER_BYTES, BatchError, DropExtra};
+use lockstead_core::steps::{RunningStep, StepId, Steps};
 use lockstead_core::{
     Batch, BatchEncoder, BreakReason, Cooldown, DropReason, Extent, Fence, Hold, Key, KeyHash, KeyName, KeySecret,
     LeaseTime, Level, Live, LockKey, LockName, Metadata, Mode, NamespaceName, OwnerName, Record, RequestId, Scope,
@@ -234,6 +235,49 @@ fn a_wait_and_a_result_lie_in_these_bytes() {
     }
 }
 
+fn hold_with_steps(steps: Steps) -> Hold {
+    Hold { cooldown: None, steps: Some(Box::new(steps)), ..hold() }
+}
+
+fn two_steps() -> Steps {
+    let step = |id, deadline| RunningStep { id: StepId(Token([id; 16])), deadline: LeaseTime(deadline) };
+    Steps { running: vec![step(0xe1, 70_000), step(0xe2, 9)], is_released: false }
+}
+
+#[test]
+fn the_steps_of_a_hold_lie_in_these_bytes() {
+    let running = format!("02 {} fc70110100 {} 09", "e1".repeat(16), "e2".repeat(16));
+    for (waited_ms, is_released, extras) in [
+        (0, false, format!("01 01 {running} 00")),
+        (0, true, format!("01 01 {running} 01")),
+        (300, false, format!("02 00 fb2c01 01 {running} 00")),
+        (300, true, format!("02 00 fb2c01 01 {running} 01")),
+    ] {
+        let hold = Hold { waited_ms, ..hold_with_steps(Steps { is_released, ..two_steps() }) };
+        let stored = HOLD.replace("00 01 fb3075", &format!("00 03 01 00 {extras} fb3075")).replace("0101026e6f", "00");
+        let records = vec![Record::Hold(hold.clone()), Record::Restate(Live::Hold(hold))];
+        let batch = Batch { term: 3, time: LeaseTime(0x0102), records };
+        let bytes = unhex(&format!("06 {} 00 {stored} 02 00 {stored}", &HEADER[2..]));
+        assert_eq!(hex(&batch.encode()), hex(&bytes));
+        assert_eq!(Batch::decode(&bytes), Ok(batch));
+    }
+}
+
+#[test]
+fn only_a_hold_with_steps_needs_level_6() {
+    let waited = Hold { waited_ms: 300, ..hold() };
+    for (hold, level) in [(hold_with_steps(two_steps()), Level::SIX), (waited, Level::FIVE), (hold(), Level::FIVE)] {
+        assert_eq!(Record::Hold(hold.clone()).level(), level);
+        assert_eq!(Record::Restate(Live::Hold(hold)).level(), level);
+    }
+}
+
+#[test]
+#[should_panic(expected = "a record needs a higher level than its batch")]
+fn a_batch_of_level_5_takes_no_hold_with_steps() {
+    BatchEncoder::at_level(Level::FIVE, 3, LeaseTime(0)).push(&Record::Hold(hold_with_steps(two_steps())));
+}
+
 #[test]
 fn the_encoder_knows_its_size_at_each_step() {
     let mut encoder = BatchEncoder::at_level(Level::FLOOR, 3, LeaseTime(0x0102));
@@ -290,7 +334,8 @@ fn a_record_with_a_text_out_of_bounds_does_not_decode() {
 fn no_bytes_that_pass_for_a_batch_can_stop_a_node() {
     let renewal = Record::Renew { fence: hold().fence, ttl: Ttl::DEFAULT, deadline: LeaseTime(9) };
     let renewed = Batch { records: vec![Record::Hold(hold()), renewal, Record::Hold(hold())], ..batch() };
-    mutations::check_mutations(&[unhex(&golden()), batch().encode(), renewed.encode()], |bytes| {
+    let stepped = Batch { records: vec![Record::Hold(hold_with_steps(two_steps()))], ..batch() };
+    mutations::check_mutations(&[unhex(&golden()), batch().encode(), renewed.encode(), stepped.encode()], |bytes| {
         let Ok(batch) = Batch::decode(&bytes) else { return };
         assert_eq!(Batch::decode(&batch.encode()).as_ref(), Ok(&batch));
         let mut table = Table::default();
