@@ -147,6 +147,30 @@ fn a_renewal_makes_the_event_that_its_whole_hold_would() {
 }
 
 #[test]
+fn an_event_says_that_a_hold_is_released_and_has_none_of_its_steps() {
+    use crate::events::{Change, Ending};
+    use crate::steps::{RunningStep, StepId, Steps};
+    let stated = |is_released| {
+        let running = vec![RunningStep { id: StepId(Token([9; 16])), deadline: LeaseTime(20) }];
+        Record::Hold(Hold { steps: Some(Box::new(Steps { running, is_released })), ..hold("L", 1, 20) })
+    };
+    let records = vec![Record::Hold(hold("L", 1, 20)), stated(false), renewal(1, 50), stated(true), drop_of("L", 1)];
+    let bytes = Batch { term: 1, time: LeaseTime(2), records }.encode();
+    let mut events = Vec::new();
+    Table::default().apply_with_events(1, 1, &bytes, &mut |_, event| events.push(event)).unwrap();
+    assert!(events.iter().all(|event| event.hold.running_steps().is_empty()), "{events:?}");
+    let shown: Vec<_> = events.iter().map(|event| (event.change, event.ending, event.hold.is_released())).collect();
+    let expected = [
+        (Change::Held, None, false),
+        (Change::Renewed, None, false),
+        (Change::Renewed, None, false),
+        (Change::Renewed, None, true),
+        (Change::Ended(Ending::Released), Some(Ending::Released), false),
+    ];
+    assert_eq!(shown, expected);
+}
+
+#[test]
 fn a_drop_of_an_absent_hold_is_nothing() {
     let table = table_of(vec![(1, vec![Record::Hold(hold("L", 2, 20)), drop_of("L", 1), drop_of("M", 2)])]);
     assert_eq!(table.holds(&lock("L")), [hold("L", 2, 20)]);

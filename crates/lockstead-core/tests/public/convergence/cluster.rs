@@ -3,7 +3,7 @@
 use lockstead_core::{
     Acquire, Arbiter, Break, BreakReason, Caller, Extent, Fence, LeaseTime, Limits, LocalTime, LockKey, LockName,
     Metadata, Mode, NodeId, Now, Op, OwnerName, Proof, Release, Renew, Request, RequestId, RequestNumber, Restating,
-    Token, Ttl, WallTime,
+    StepChange, StepId, Token, Ttl, WallTime,
 };
 use proptest::prelude::*;
 
@@ -32,6 +32,13 @@ pub(crate) enum Ask {
     Renew {
         ttl_ms: i64,
     },
+    /// Begins a step, or renews the one with this id.
+    BeginStep {
+        id: u8,
+        ttl_ms: i64,
+    },
+    /// Ends the hold's first step.
+    EndStep,
 }
 
 /// What becomes of a batch.
@@ -89,10 +96,12 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => any::<bool>().prop_map(|holder_is_dead| Ask::Break { holder_is_dead }),
         2 => Just(Ask::Release),
         3 => (100_i64..3_000).prop_map(|ttl_ms| Ask::Renew { ttl_ms }),
+        3 => (0_u8..16, 100_i64..3_000).prop_map(|(id, ttl_ms)| Ask::BeginStep { id, ttl_ms }),
+        1 => Just(Ask::EndStep),
     ];
     let replica = 0..REPLICAS;
     prop_oneof![
-        10 => (0..LOCKS.len(), ask).prop_map(|(lock, ask)| Step::Ask(lock, ask)),
+        13 => (0..LOCKS.len(), ask).prop_map(|(lock, ask)| Step::Ask(lock, ask)),
         3 => (0_u64..900).prop_map(|ms| Step::Pass { ms }),
         9 => (fate, prop::option::weighted(0.5, (0_u64..8, 0_usize..400)))
             .prop_map(|(fate, restating)| Step::Decide { fate, restating }),
@@ -180,13 +189,14 @@ impl Cluster {
         self.asked += 1;
         let hold = self.replicas[self.leader].table.holds(&lock).first();
         let (token, fence) = (hold.map(|hold| hold.token), hold.map_or(Fence(1), |hold| hold.fence));
+        let owner = OwnerName::parse("owner").expect("within bounds");
         let op = match ask {
             Ask::Acquire { owned, ttl_ms, wait_ms, labelled } => Op::Acquire(Acquire {
                 lock,
                 ttl: ttl(*ttl_ms),
                 wait_ms: *wait_ms,
                 queued_ms: 0,
-                owner: owned.then(|| OwnerName::parse("owner").expect("within bounds")),
+                owner: owned.then_some(owner),
                 request_id: labelled
                     .then(|| RequestId::parse(&format!("request-{:012}", self.asked)).expect("within bounds")),
                 delay_ms: if *labelled { 300 } else { 0 },
@@ -207,6 +217,13 @@ impl Cluster {
             Ask::Release => Op::Release(Release { lock, token, result: None }),
             Ask::Renew { ttl_ms } => {
                 Op::Renew(Renew { lock, proof: Proof::Token(token), ttl: Some(ttl(*ttl_ms)), done: false })
+            }
+            Ask::BeginStep { id, ttl_ms } => {
+                Op::Step(lock, owner, StepChange::Begin(StepId(Token([*id; 16])), Some(ttl(*ttl_ms))))
+            }
+            Ask::EndStep => {
+                let Some(step) = hold.and_then(|hold| hold.running_steps().first()) else { return };
+                Op::Step(lock, owner, StepChange::End(step.id))
             }
         };
         let arrived = LocalTime(self.now_ms);
