@@ -25,7 +25,8 @@ pub(super) fn line() -> impl Strategy<Value = String> {
 pub(super) fn fill_in(line: &str, table: &Table) -> String {
     let Some((head, rest)) = line.split_once(" #? ") else { return line.to_owned() };
     let job = table.jobs().get(&lock_key(head.rsplit(' ').next().unwrap()));
-    format!("{head} #{} {rest}", job.map_or(0, |job| job.last_start.fence.0))
+    // Callers see fence 1 for a job that has never run.
+    format!("{head} #{} {rest}", job.map_or(1, |job| job.last_start.fence.0))
 }
 
 #[derive(Default)]
