@@ -7,9 +7,11 @@ mod model_ends;
 mod model_jobs;
 mod model_locks;
 mod model_notes;
+mod model_steps;
 mod model_swap;
 mod properties;
 mod properties_jobs;
+mod properties_steps;
 mod properties_swap;
 mod script_acquire;
 mod script_bounds;
@@ -29,6 +31,9 @@ mod script_pools;
 mod script_renew;
 mod script_reserve;
 mod script_restate;
+mod script_steps;
+mod script_steps_access;
+mod script_steps_rounds;
 mod script_swap;
 mod script_take_back;
 mod script_terms;
@@ -51,8 +56,9 @@ use crate::name::{BreakReason, KeyName, LockName, Metadata, NamespaceName, Owner
 use crate::name::{CronExpression, ZoneName};
 use crate::notes::{LockNotes, NoteChange};
 use crate::record::{Batch, Cooldown, Hold, Live, Record};
-use crate::request::{Acquire, Break, Cancel, Get, GiveBack, Op, Outcome, Proof, Release, Renew};
+use crate::request::{Acquire, Break, Cancel, Get, GiveBack, Op, Outcome, Proof, Release, Renew, StepChange};
 use crate::residue::Residue;
+use crate::steps::StepId;
 use crate::swap::{Change, Found, Standing, Step, Swap};
 use crate::units::Ttl;
 use crate::{Extent, Level, Share};
@@ -71,6 +77,8 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 /// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
 /// - `N note LOCK pause [for= why=]`, `N note LOCK resume`, `N note LOCK reset #FENCE`
+/// - `N step LOCK OWNER find`, `… begin|renew ID [ttl=]`, `… end ID`, `… release #FENCE`; a hold is printed with its steps,
+///   as in `[ID@DEADLINE …]`
 /// - `N cancel LOCK rid=ID [except=FENCE]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
 /// - `N swap ID STEP…`, each step `LOCK,EXPECTED[,CHANGE]`: `free`, `taken`, or `#1a` for fence 1 and id a; `take=TTL`,
@@ -199,6 +207,22 @@ fn note_change(words: &[&str]) -> NoteChange {
         "resume" => NoteChange::Resume,
         _ => NoteChange::ResetSequence(Fence(words[1][1..].parse().unwrap())),
     }
+}
+
+fn step_change(words: &[&str]) -> StepChange {
+    let asked_ttl = option(words, "ttl").map(|ms| ttl(ms.parse().unwrap()));
+    match words[0] {
+        "find" => StepChange::Find,
+        "begin" => StepChange::Begin(step_id(words[1]), asked_ttl),
+        "renew" => StepChange::Renew(step_id(words[1]), asked_ttl),
+        "end" => StepChange::End(step_id(words[1])),
+        "release" => StepChange::Release(Fence(words[1][1..].parse().unwrap())),
+        other => panic!("unknown change {other}"),
+    }
+}
+
+fn step_id(text: &str) -> StepId {
+    StepId(Token(format!("{text:16}").as_bytes().try_into().unwrap()))
 }
 
 fn request_id(text: &str) -> RequestId {
@@ -389,6 +413,7 @@ impl Script {
             "pause" => Op::SetJob(lock_key(words[1]), JobSetting::Pause(BreakReason::parse("why").unwrap())),
             "resume" => Op::SetJob(lock_key(words[1]), JobSetting::Resume),
             "note" => Op::Note(lock_key(words[1]), note_change(&words[2..])),
+            "step" => Op::Step(lock_key(words[1]), OwnerName::parse(words[2]).unwrap(), step_change(&words[3..])),
             "job" => Op::Job(JobChange {
                 lock: lock_key(words[1]),
                 fence: Fence(words[2][1..].parse().unwrap()),

@@ -9,7 +9,7 @@
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 
-use super::model_locks::Model;
+use super::model_locks::{Holder, Model};
 use super::*;
 
 #[derive(Clone, Debug)]
@@ -29,6 +29,9 @@ pub(super) enum Ask {
     Acquire(String),
     /// A request for one of the holds: its verb, and the words after the fence.
     OnHold(Index, &'static str, &'static str),
+    /// A request for one of the holds that have an owner: the words after the owner. `STEP` stands for one of its steps,
+    /// and `FENCE` for its fence.
+    OnOwned(Index, Index, String),
     /// A cancel of these locks with this request id. It keeps one of the holds, or none.
     Cancel(&'static str, &'static str, Option<Index>),
     /// A reset or forget, with a fence that is so far below the job's last start.
@@ -130,6 +133,52 @@ pub(super) fn note_ask() -> impl Strategy<Value = Ask> {
     ]
 }
 
+/// Acquires of owners, their steps, and the ends of their holds.
+pub(super) fn pipeline_ask() -> impl Strategy<Value = Ask> {
+    prop_oneof![
+        5 => acquire_line(&["K", "K", "L", "M", "K+L", "M+L"], &["A", "B", "C"]),
+        16 => step_ask(),
+        1 => on_hold("release", &[""]),
+        1 => on_hold("renew", &["ttl=1000", "ttl=200"]),
+    ]
+}
+
+/// Acquires of owners with and without sequence numbers, among steps, pauses and resets.
+pub(super) fn build_ask() -> impl Strategy<Value = Ask> {
+    let (owner, locks) = (select(&["A", "A", "B"][..]), select(&["K", "K", "K", "L", "K+L"][..]));
+    let acquire = (owner, locks, prop::option::weighted(0.8, 0_u64..4), id_and_times()).prop_map(
+        |(owner, locks, number, rest)| {
+            let number = number.map_or_default(|number| format!("seq={number}"));
+            Ask::Acquire(format!("acquire {owner} {locks} {number} {rest}"))
+        },
+    );
+    prop_oneof![
+        16 => acquire,
+        8 => step_ask(),
+        4 => on_hold("release", &[""]),
+        2 => select(&["K", "K", "L"][..]).prop_map(|lock| Ask::Reset(lock, 0)),
+        1 => select(&["note K pause for=200", "note L pause for=400"][..]).prop_map(|line| Ask::Acquire(line.to_owned())),
+        1 => lock_ask(),
+    ]
+}
+
+/// A request about steps. Most are for a hold that exists. The others may find one that is granted in their round.
+fn step_ask() -> impl Strategy<Value = Ask> {
+    let id = || (0..24).prop_map(|number| format!("s{number}"));
+    let ttl = || select(&["", "", "ttl=200", "ttl=400", "ttl=1000"][..]);
+    let change = prop_oneof![
+        8 => (id(), ttl()).prop_map(|(id, ttl)| format!("begin {id} {ttl}")),
+        4 => (select(&["renew", "renew", "begin"][..]), ttl()).prop_map(|(verb, ttl)| format!("{verb} STEP {ttl}")),
+        7 => select(&["end STEP", "end STEP", "release #FENCE", "release #FENCE", "release #1", "find"][..]).prop_map(str::to_owned),
+        1 => (select(&["end", "renew"][..]), id()).prop_map(|(verb, id)| format!("{verb} {id}")),
+    ];
+    prop_oneof![
+        12 => (any::<Index>(), any::<Index>(), change).prop_map(|(hold, step, change)| Ask::OnOwned(hold, step, change)),
+        1 => (select(&["K A", "K B", "L A"][..]), select(&["begin", "begin", "end"][..]), id())
+            .prop_map(|(hold, verb, id)| Ask::Acquire(format!("step {hold} {verb} {id}"))),
+    ]
+}
+
 /// A run of a job, its end, or an operator's change.
 pub(super) fn job_ask() -> impl Strategy<Value = Ask> {
     let change = (select(&["K", "K", "L", "M"][..]), select(&[0, 0, 0, 1][..]), select(&["reset", "forget"][..]));
@@ -212,6 +261,15 @@ impl Clients {
             Ask::OnHold(index, verb, rest) => {
                 let hold = model.holds.get(index.index(model.holds.len().max(1)))?;
                 Some(format!("{verb} {} #{} {rest}", hold.asked.terms().locks().last()?.name(), hold.fence.0))
+            }
+            Ask::OnOwned(hold, step, change) => {
+                let owned: Vec<_> = model.holds.iter().filter(|hold| hold.asked.owner.is_some()).collect();
+                let Holder { fence, asked, pipeline, .. } = owned.get(hold.index(owned.len().max(1)))?;
+                let step = pipeline.steps.keys().nth(step.index(pipeline.steps.len().max(1)));
+                let change = change.replace("STEP", step.map_or("none", String::as_str));
+                let change = change.replace("FENCE", &fence.0.to_string());
+                let lock = asked.terms().locks().last()?.name();
+                Some(format!("step {lock} {} {change}", asked.owner.as_ref()?.as_str()))
             }
             Ask::Cancel(locks, id, kept) => {
                 let kept = kept.and_then(|kept| model.holds.get(kept.index(model.holds.len().max(1))));

@@ -1,6 +1,6 @@
 //! The model's rule for the order within a round: no request is promised a hold that an earlier request would end.
 
-use super::model_locks::{Holder, Model, has_same_owner, takes};
+use super::model_locks::{Holder, Model, takes};
 use super::*;
 
 /// The fence of the hold that a step expects.
@@ -30,6 +30,7 @@ impl Model {
             Op::Release(_) => hold.is_some_and(|hold| hold.fence == *fence && !hold.is_of_swap()),
             Op::Cancel(cancel) => hold.is_some_and(|hold| hold.asked.request_id.as_ref() == Some(&cancel.request_id)),
             Op::Break(_) => is_confirmed(*fence),
+            Op::Step(_, _, StepChange::Release(fence)) => is_confirmed(*fence),
             Op::Swap(swap) => swap.steps.iter().any(|step| {
                 matches!(step.change, Some(Change::End | Change::Take(..)))
                     && expected_fence(step).is_some_and(is_confirmed)
@@ -42,13 +43,15 @@ impl Model {
     fn confirmed_hold(&self, op: &Op, fence: Fence) -> Option<&Holder> {
         let live = || self.holds.iter().filter(|hold| !hold.is_cooldown);
         match op {
-            Op::Renew(_) => live().find(|hold| hold.fence == fence && !hold.is_of_swap()),
+            Op::Renew(_) => live().find(|hold| hold.fence == fence && hold.accepts_token()),
+            Op::Step(lock, owner, change @ (StepChange::Begin(..) | StepChange::Renew(..))) => {
+                self.stepped_hold(lock, owner, *change).map(|at| &self.holds[at])
+            }
             Op::Acquire(asked) if !self.is_cancelled(asked) => {
                 let is_repeated =
                     |hold: &&Holder| asked.request_id.is_some() && hold.asked.request_id == asked.request_id;
-                let is_own = |hold: &&Holder| has_same_owner(asked, &hold.asked) && asked.terms() == hold.asked.terms();
                 let repeated_on = |lock| live().filter(is_repeated).find(|hold| takes(&hold.asked, lock));
-                asked.terms().locks().find_map(repeated_on).or_else(|| live().find(is_own))
+                asked.terms().locks().find_map(repeated_on).or_else(|| self.own_hold(asked).map(|at| &self.holds[at]))
             }
             _ => None,
         }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use super::model_notes::Noted;
+use super::model_steps::Pipeline;
 use super::*;
 use crate::terms::Via;
 
@@ -34,6 +35,7 @@ pub(super) struct Holder {
     pub(super) since: u64,
     pub(super) deadline: u64,
     pub(super) is_cooldown: bool,
+    pub(super) pipeline: Pipeline,
 }
 
 #[derive(Clone, Debug)]
@@ -74,6 +76,8 @@ pub(super) struct Model {
     pub(super) numbers: Vec<(LockKey, u64, Fence)>,
     pub(super) fences: Fences,
     pub(super) cancelled: Vec<RequestId>,
+    /// The steps whose end this leader has seen.
+    pub(super) ended_steps: Vec<StepId>,
     /// The requests of this round that are left. Each has the fence that its script line names, which stands for the token too.
     pub(super) undecided: BTreeMap<u64, (Op, Fence)>,
     /// The arrival of each request.
@@ -99,8 +103,14 @@ fn is_named(asked: &Acquire, cancel: &Cancel) -> bool {
     asked.request_id.as_ref() == Some(&cancel.request_id) && cancel.terms().locks().any(|lock| takes(asked, lock))
 }
 
-pub(super) fn has_same_owner(one: &Acquire, other: &Acquire) -> bool {
+fn has_same_owner(one: &Acquire, other: &Acquire) -> bool {
     one.owner.is_some() && one.owner == other.owner
+}
+
+/// Whether a waiter shares the grant to `taker`.
+fn shares_grant(waiter: &Acquire, taker: &Acquire) -> bool {
+    let has_same_number = waiter.sequence.is_none() || waiter.sequence == taker.sequence;
+    has_same_owner(waiter, taker) && waiter.terms() == taker.terms() && has_same_number
 }
 
 pub(super) fn respects_all_limits(shares: &[Share]) -> bool {
@@ -109,6 +119,15 @@ pub(super) fn respects_all_limits(shares: &[Share]) -> bool {
 }
 
 impl Holder {
+    pub(super) fn new(fence: Fence, asked: Acquire, since: u64, deadline: u64) -> Self {
+        Self { fence, asked, since, deadline, is_cooldown: false, pipeline: Pipeline::default() }
+    }
+
+    /// Whether a client can renew or release it by its token.
+    pub(super) fn accepts_token(&self) -> bool {
+        !(self.is_cooldown || self.is_of_swap() || self.pipeline.is_released)
+    }
+
     fn extend(&mut self, now: u64, ttl: Ttl) {
         self.asked.ttl = if now + ttl.as_ms() > self.deadline { ttl } else { ttl.max(self.asked.ttl) };
         self.deadline = self.deadline.max(now + ttl.as_ms());
@@ -171,7 +190,7 @@ impl Model {
     pub(super) fn decide_all(&mut self, requests: BTreeMap<(i64, u64), (Op, Fence)>) {
         let class = |op: &Op| match op {
             Op::Acquire(asked) if asked.owner.is_some() => 0,
-            Op::Renew(_) | Op::Release(_) | Op::Cancel(_) => 1,
+            Op::Renew(_) | Op::Release(_) | Op::Cancel(_) | Op::Step(..) => 1,
             Op::Swap(swap) => {
                 let mut changes = swap.steps.iter().filter_map(|step| step.change.as_ref()).peekable();
                 if changes.peek().is_some() && changes.all(|it| matches!(it, Change::Retime(..))) { 1 } else { 2 }
@@ -187,20 +206,17 @@ impl Model {
             if !self.undecided.contains_key(&number) {
                 continue;
             }
-            let mut live = self.holds.iter().filter(|hold| !hold.is_cooldown);
+            let live = self.holds.iter().filter(|hold| !hold.is_cooldown);
             let behind_waiters = |ended: Vec<&Acquire>| {
                 let waiters = self.queue.iter().filter(|it| ended.iter().any(|ended| overlap(&it.asked, ended)));
                 let later = usual.min((waiters.map(|it| it.position).max()?.0 + 1, number));
                 rest.keys().any(|other| *other < later && self.undecided.contains_key(&other.1)).then_some(later)
             };
             let later = match &op {
-                Op::Acquire(asked) => {
-                    let renews =
-                        |hold: &Holder| has_same_owner(asked, &hold.asked) && asked.terms() == hold.asked.terms();
-                    (self.is_cancelled(asked) || !live.any(renews)).then_some(usual)
-                }
+                Op::Acquire(asked) => (self.is_cancelled(asked) || self.own_hold(asked).is_none()).then_some(usual),
+                Op::Step(lock, owner, change) => behind_waiters(self.may_end_by_step(lock, owner, *change)),
                 Op::Release(_) => behind_waiters(
-                    live.filter(|hold| hold.fence == fence && !hold.is_of_swap()).map(|hold| &hold.asked).collect(),
+                    live.filter(|hold| hold.fence == fence && hold.accepts_token()).map(|hold| &hold.asked).collect(),
                 ),
                 Op::Cancel(cancel) => {
                     let waiting = self.queue.iter().map(|waiter| &waiter.asked).filter(|it| is_named(it, cancel));
@@ -235,7 +251,8 @@ impl Model {
             Op::SetJob(lock, setting) => Some(Said::Exactly(self.set_job(lock, setting))),
             Op::Note(lock, change) => Some(self.change_notes(lock, change)),
             Op::Swap(swap) => Some(self.swap(swap)),
-            Op::Get(_) | Op::GiveBack(_) | Op::Key(_) | Op::Step(..) => unreachable!("{op:?} is never drawn"),
+            Op::Step(lock, owner, change) => Some(Said::Exactly(self.change_steps(lock, owner, *change))),
+            Op::Get(_) | Op::GiveBack(_) | Op::Key(_) => unreachable!("{op:?} is never drawn"),
         };
         self.said.extend(said.map(|said| (number, said)));
         self.serve();
@@ -291,9 +308,8 @@ impl Model {
     /// `first`, or a later waiter with its owner and terms that fits too and has made the hold.
     fn taker_for(&self, first: usize) -> usize {
         let asked = &self.queue[first].asked;
-        let is_twin = |other: &Queued| has_same_owner(asked, &other.asked) && other.asked.terms() == asked.terms();
         let has_taken = |other: &Queued| self.fences.takers.contains(&other.requests[0].0) && self.fits(other);
-        self.queue.iter().position(|other| is_twin(other) && has_taken(other)).unwrap_or(first)
+        self.queue.iter().position(|other| shares_grant(asked, &other.asked) && has_taken(other)).unwrap_or(first)
     }
 
     /// Of the runs that wait in a row from `first` on, the first with the latest period. `first` itself if it is no run.
@@ -321,8 +337,7 @@ impl Model {
                 self.tell(&waiter, &Said::Granted { fence, renewed: false });
             }
             let (mut asked, mut answered) = (waiter.asked, waiter.requests);
-            let is_twin =
-                |other: &mut Queued| has_same_owner(&asked, &other.asked) && other.asked.terms() == asked.terms();
+            let is_twin = |other: &mut Queued| shares_grant(&other.asked, &asked);
             for twin in self.queue.extract_if(.., is_twin).collect::<Vec<_>>() {
                 (asked.ttl, asked.delay_ms) = (asked.ttl.max(twin.asked.ttl), asked.delay_ms.max(twin.asked.delay_ms));
                 self.tell(&twin, &Said::Granted { fence, renewed: true });
@@ -332,7 +347,7 @@ impl Model {
             self.numbers.extend(asked.terms().locks().filter_map(|lock| Some((lock.clone(), asked.sequence?, fence))));
             let waited_ms = answered.iter().map(|(number, _)| self.now - self.arrived[number]).max().unwrap();
             let deadline = self.now + asked.ttl.as_ms() + waited_ms * 9 / 1_000;
-            self.holds.push(Holder { fence, asked, since: self.now, deadline, is_cooldown: false });
+            self.holds.push(Holder::new(fence, asked, self.now, deadline));
         }
     }
 
@@ -350,7 +365,7 @@ impl Model {
             asked.owner == other.owner && asked.terms() == other.terms() && asked.period() == other.period()
         };
         let is_plain = |other: &Acquire| other.owner.is_none() && other.due.is_none();
-        let (live, reused) = (|hold: &&mut Holder| !hold.is_cooldown, Said::Exactly(Outcome::RequestIdReused));
+        let reused = Said::Exactly(Outcome::RequestIdReused);
         if let Some(waiter) = self.queue.iter_mut().find(|waiter| is_retry_of(&waiter.asked)) {
             if !is_same(&waiter.asked) || waiter.asked.sequence != asked.sequence {
                 return Some(reused);
@@ -373,9 +388,8 @@ impl Model {
             })
         } else if let Some(refusal) = self.run_refusal(&asked).or_else(|| self.sequence_refusal(&asked)) {
             Some(refusal)
-        } else if let Some(hold) =
-            self.holds.iter_mut().filter(live).find(|hold| asked.owner.is_some() && is_same(&hold.asked))
-        {
+        } else if let Some(at) = self.own_hold(&asked) {
+            let hold = &mut self.holds[at];
             hold.extend(self.now, asked.ttl);
             hold.asked.delay_ms = hold.asked.delay_ms.max(asked.delay_ms);
             Some(Said::Granted { fence: hold.fence, renewed: true })
@@ -386,6 +400,16 @@ impl Model {
             self.queue.push(waiter);
             None
         }
+    }
+
+    /// The index of the hold that an owner's acquire renews.
+    pub(super) fn own_hold(&self, asked: &Acquire) -> Option<usize> {
+        self.holds.iter().position(|hold| {
+            let has_number =
+                asked.sequence.is_none_or(|number| self.highest(&asked.lock) == Some((number, hold.fence)));
+            let is_own = has_same_owner(asked, &hold.asked) && asked.terms() == hold.asked.terms();
+            is_own && has_number && hold.accepts_token()
+        })
     }
 
     pub(super) fn is_cancelled(&self, asked: &Acquire) -> bool {
@@ -403,17 +427,15 @@ impl Model {
     }
 
     fn change_hold(&mut self, op: &Op, fence: Fence) -> Said {
-        // No client has the token of a cooldown or of a swap's hold. Only a break needs none.
-        let is_found = |hold: &Holder| {
-            hold.fence == fence && (matches!(op, Op::Break(_)) || !(hold.is_cooldown || hold.is_of_swap()))
-        };
+        // Only a break needs no token.
+        let is_found = |hold: &Holder| hold.fence == fence && (matches!(op, Op::Break(_)) || hold.accepts_token());
         let Some(at) = self.holds.iter().position(is_found) else { return Said::Exactly(Outcome::NotHolder) };
         match op {
             Op::Release(Release { result, .. }) => {
-                let hold = self.holds.remove(at);
                 if let Some(result) = result {
-                    self.end_run(&hold, *result);
+                    self.end_run(&self.holds[at].clone(), *result);
                 }
+                self.release(at);
                 Said::Exactly(Outcome::Released)
             }
             Op::Renew(Renew { ttl: Some(ttl), .. }) => {
@@ -437,6 +459,7 @@ impl Model {
         let hold = &mut self.holds[at];
         if !hold.is_cooldown {
             (hold.deadline, hold.is_cooldown) = (hold.deadline + hold.asked.delay_ms, true);
+            hold.pipeline = Pipeline::default();
         }
     }
 

@@ -78,6 +78,6 @@ impl Model {
             extent: Extent::via(Via::Redis),
             ..acquire(&["acquire", "-", lock.name()])
         };
-        self.holds.push(Holder { fence, asked, since, deadline: self.now + ttl.as_ms(), is_cooldown: false });
+        self.holds.push(Holder::new(fence, asked, since, self.now + ttl.as_ms()));
     }
 }

@@ -1,13 +1,15 @@
 //! Random histories against a naive map of locks: what must hold whatever comes, and whatever is refused.
 //!
 //! Unlike in `model.rs`, limits are tight, requests time out, and holds expire in the same round as requests for their
-//! locks. The rules for the records of swaps and jobs are in `properties_swap.rs` and `properties_jobs.rs`.
+//! locks. The rules for the records of swaps, jobs and steps are in `properties_swap.rs`, `properties_jobs.rs` and
+//! `properties_steps.rs`.
 
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
 use super::properties_jobs::{self, JobRules};
+use super::properties_steps::{self, StepRules};
 use super::properties_swap::{self, SwapRules};
 use super::seed::check_random;
 use super::*;
@@ -43,10 +45,21 @@ fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(lock, fence, dead)| Step::Submit(format!("break {lock} #{fence}{dead}"))),
         4 => properties_swap::line(lock).prop_map(Step::Submit),
         6 => properties_jobs::line().prop_map(Step::Submit),
+        3 => properties_steps::line().prop_map(Step::Submit),
         3 => (0_u64..500).prop_map(Step::Pass),
         1 => (0_u64..8).prop_map(Step::Cancel),
         1 => (0_u8..8).prop_map(Step::Lag),
         8 => (0_u8..3, prop::option::of((0_u64..6, 0_usize..400))).prop_map(|(refusals, restating)| Step::Go(refusals, restating)),
+    ]
+}
+
+/// As [`step`], but most requests are those of pipelines.
+fn pipeline_step() -> impl Strategy<Value = Step> {
+    prop_oneof![
+        8 => properties_steps::line().prop_map(Step::Submit),
+        4 => step(),
+        4 => Just(Step::Go(0, None)),
+        1 => (0_u64..400).prop_map(Step::Pass),
     ]
 }
 
@@ -70,7 +83,7 @@ fn acquire() -> impl Strategy<Value = String> {
 
 /// A request of a round that is refused, or one that arrives meanwhile.
 fn request() -> impl Strategy<Value = String> {
-    prop_oneof![3 => acquire(), 1 => properties_swap::line(lock), 1 => properties_jobs::line()]
+    prop_oneof![3 => acquire(), 1 => properties_swap::line(lock), 1 => properties_jobs::line(), 2 => properties_steps::line()]
 }
 
 /// The naive model: one map, and what every batch and answer must respect.
@@ -87,6 +100,7 @@ struct Model {
     queued: BTreeSet<u64>,
     swaps: SwapRules,
     jobs: JobRules,
+    steps: StepRules,
 }
 
 impl Model {
@@ -119,8 +133,10 @@ impl Model {
         };
         let is_of_swap = self.swaps.take(now, &record, &self.holds);
         self.jobs.take(now, &record, &self.holds);
+        let is_of_steps = self.steps.take(now, &record, &self.holds);
         match record {
             Record::Hold(hold) if hold.cooldown.is_some() => self.cool_down(now, hold),
+            Record::Hold(hold) if is_of_steps => drop(self.holds.insert(hold.lock.clone(), hold)),
             Record::Hold(hold) => {
                 let before = self.holds.get(&hold.lock);
                 let has_longer_terms =
@@ -148,17 +164,17 @@ impl Model {
                 let hold = self.holds.remove(&lock).expect("a drop of nothing");
                 assert_eq!(hold.fence, fence);
                 assert_eq!(now >= hold.deadline, reason == DropReason::Expired, "{reason:?} at {now:?}: {hold:?}");
-                let is_asked_for = is_of_swap || self.may_end.contains(&fence.0);
+                let is_asked_for = is_of_swap || is_of_steps || self.may_end.contains(&fence.0);
                 assert!(reason == DropReason::Expired || is_asked_for, "nobody ended #{fence:?}");
             }
-            Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) => {}
+            Record::Job(_) | Record::ForgetJob(_) | Record::JobKey(..) | Record::Notes(..) => {}
             Record::NotedJob(_)
             | Record::ExtendedJob(_)
             | Record::EndTime(_)
             | Record::BrokenBy(_)
             | Record::EndedBy(_)
             | Record::Renew { .. } => unreachable!("it was replaced above"),
-            Record::Key(_) | Record::Notes(..) => unreachable!("nobody makes keys or notes here"),
+            Record::Key(_) => unreachable!("nobody makes keys here"),
             Record::Restate(Live::Hold(hold)) => {
                 assert!(now < hold.deadline, "an expired hold was restated");
                 assert_eq!(self.holds.get(&hold.lock), Some(&hold), "what was restated is not in force");
@@ -233,7 +249,8 @@ impl World {
         let request_line = &if request_line.starts_with("swap") {
             properties_swap::fill_in(request_line, &self.script.table)
         } else {
-            properties_jobs::fill_in(request_line, &self.script.table)
+            let line = properties_jobs::fill_in(request_line, &self.script.table);
+            properties_steps::fill_in(&line, &self.script.table)
         };
         self.submitted += 1;
         let op = self.script.op(&request_line.split_whitespace().collect::<Vec<_>>());
@@ -321,6 +338,8 @@ impl World {
         let logged = round.decided.iter().filter(|decided| decided.logged).map(|decided| &self.ops[&decided.number]);
         self.model.swaps.begin_round(logged.clone());
         self.model.jobs.begin_round(logged);
+        let answered = round.answers.iter().map(|answer| (&self.ops[&answer.number], &answer.outcome));
+        self.model.steps.begin_round(now, answered, &self.model.holds);
         for record in records {
             let is_grant = matches!(&record, Record::Hold(hold) if !self.model.holds.contains_key(&hold.lock));
             self.model.take(now, record);
@@ -393,24 +412,32 @@ fn limits() -> impl Strategy<Value = Limits> {
 
 #[test]
 fn no_history_breaks_the_promises_of_a_lock() {
-    check_random(600, &(limits(), prop::collection::vec(step(), 1..170)), |(limits, steps)| {
-        let mut world = World::new(limits);
-        for step in steps {
-            match step {
-                Step::Submit(line) => world.submit(&line),
-                Step::Pass(ms) => world.script.now_ms += ms,
-                Step::Cancel(newest) => world.cancel(newest),
-                Step::Go(refusals, restating) => world.go(refusals, restating),
-                Step::Lag(batches) => drop(world.script.run(&format!("lag {batches}"))),
-            }
+    check_random(600, &(limits(), prop::collection::vec(step(), 1..170)), check_history);
+}
+
+#[test]
+fn no_hold_ends_before_its_live_steps_unless_a_break_says_that_its_holder_is_dead() {
+    check_random(600, &(limits(), prop::collection::vec(pipeline_step(), 1..170)), check_history);
+}
+
+fn check_history((limits, steps): (Limits, Vec<Step>)) {
+    let mut world = World::new(limits);
+    for step in steps {
+        match step {
+            Step::Submit(line) => world.submit(&line),
+            Step::Pass(ms) => world.script.now_ms += ms,
+            Step::Cancel(newest) => world.cancel(newest),
+            Step::Go(refusals, restating) => world.go(refusals, restating),
+            Step::Lag(batches) => drop(world.script.run(&format!("lag {batches}"))),
         }
-        world.close();
-    });
+    }
+    world.close();
 }
 
 #[test]
 fn a_refused_round_with_cancels_and_arrivals_meanwhile_is_as_if_it_never_was() {
-    let before = prop::collection::vec(step(), 1..80);
+    let before =
+        prop_oneof![2 => prop::collection::vec(step(), 1..80), 1 => prop::collection::vec(pipeline_step(), 1..80)];
     let (decided, meanwhile) = (prop::collection::vec(request(), 1..10), prop::collection::vec(request(), 0..4));
     let cancels = prop::collection::vec(0_u64..16, 0..6);
     check_random(600, &(before, decided, meanwhile, cancels), |(before, decided, meanwhile, cancels)| {

@@ -114,6 +114,99 @@ fn a_retry_with_another_number_is_refused() {
 }
 
 #[test]
+fn an_owner_renews_its_hold_with_the_same_number_or_with_none_and_waits_with_a_higher_one() {
+    check_in_order(
+        "1 acquire A K seq=5
+         go
+         > log note K seq=5#1, K#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         time 100
+         2 acquire A K seq=5
+         3 acquire A K
+         4 acquire A K seq=4
+         5 acquire A K seq=6
+         6 acquire A K seq=6 wait=900
+         go
+         > log #1 for 1000 until 1100
+         > 2 granted #1 ttl=1000 left=1000 renewed *
+         > 3 granted #1 ttl=1000 left=1000 renewed
+         > 4 K has seq=5#1
+         > 5 held by [#1 A left=1000] queue=0
+         7 step K A release #1
+         go
+         > log K#1 Released, note K seq=6#2, K#2 until 1100
+         > 7 #1 released steps=0 *
+         > 6 granted #2 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
+fn an_owner_with_a_number_does_not_join_its_hold_that_has_none() {
+    check_in_order(
+        "1 acquire A K seq=5
+         2 break K #1 dead
+         3 acquire A K
+         4 acquire A K seq=5
+         go
+         > log note K seq=5#1, K#1 until 1000, K#1 broken until 1000, K#1 Broken, K#2 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         > 2 broke #1 left=0 *
+         > 3 granted #2 ttl=1000 left=1000 fresh *
+         > 4 held by [#2 A left=1000] queue=0",
+    );
+}
+
+#[test]
+fn the_waiters_of_an_owner_share_a_grant_only_with_its_number_or_with_none() {
+    check(
+        "1 acquire B K
+         2 acquire A K seq=5 wait=900
+         3 acquire A K seq=4 wait=900
+         4 acquire A K seq=6 wait=900
+         5 acquire A K seq=5 wait=900
+         6 acquire A K wait=900
+         go
+         > log K#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         7 release K #1
+         go
+         > log K#1 Released, note K seq=5#2, K#2 until 1000
+         > 7 Released *
+         > 2 granted #2 ttl=1000 left=1000 *
+         > 5 granted #2 ttl=1000 left=1000 renewed *
+         > 6 granted #2 ttl=1000 left=1000 renewed *
+         8 release K #2
+         go
+         > log K#2 Released, note K seq=6#3, K#3 until 1000
+         > 8 Released *
+         > 3 K has seq=5#2
+         > 4 granted #3 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
+fn a_waiter_with_a_number_does_not_share_its_owners_grant_without_one() {
+    check(
+        "1 acquire B K
+         2 acquire A K wait=900
+         3 acquire A K seq=5 wait=900
+         go
+         > log K#1 until 1000
+         > 1 granted #1 ttl=1000 left=1000 fresh *
+         4 release K #1
+         go
+         > log K#1 Released, K#2 until 1000
+         > 4 Released *
+         > 2 granted #2 ttl=1000 left=1000 fresh *
+         5 release K #2
+         go
+         > log K#2 Released, note K seq=5#3, K#3 until 1000
+         > 5 Released *
+         > 3 granted #3 ttl=1000 left=1000 fresh *",
+    );
+}
+
+#[test]
 fn numbers_count_against_the_limits_of_the_cluster_and_of_a_key() {
     check_in_order(
         "limits jobs=2
