@@ -55,9 +55,11 @@ pub(crate) enum Bug {
     PollLosesPlace,
     /// A renewal counts as a statement of its hold, so the snapshot index passes the record that a replay needs.
     RenewalMovesSnapshot,
+    /// A release ends a hold at once, although steps still work under it.
+    ReleaseIgnoresSteps,
 }
 
-pub(crate) const NAMED: [(&str, Bug); 24] = [
+pub(crate) const NAMED: [(&str, Bug); 25] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -82,6 +84,7 @@ pub(crate) const NAMED: [(&str, Bug); 24] = [
     ("cancel-ends-kept", Bug::CancelEndsKept),
     ("poll-loses-place", Bug::PollLosesPlace),
     ("renewal-moves-snapshot", Bug::RenewalMovesSnapshot),
+    ("release-ignores-steps", Bug::ReleaseIgnoresSteps),
 ];
 
 impl Bug {

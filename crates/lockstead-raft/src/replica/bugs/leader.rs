@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt as _, ready};
-use lockstead_core::{Batch, LeaseTime};
+use lockstead_core::{Batch, BatchEncoder, DropReason, LeaseTime, Level, Record};
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::{Instant, sleep, timeout};
@@ -87,6 +87,7 @@ impl Quorum for FaultyQuorum {
             if self.refuses() {
                 return Ok(self.refusal());
             }
+            let entry = if self.bug == Bug::ReleaseIgnoresSteps { end_released_holds(entry) } else { entry };
             match (self.bug, self.real.propose(term, entry).await?) {
                 (Bug::BatchGivenUp, Proposal::Appended { index, verdict }) => {
                     let in_time = |verdict| Proposal::Appended { index, verdict: Box::pin(ready(verdict)) };
@@ -106,4 +107,19 @@ impl Quorum for FaultyQuorum {
         // Lease time stands still without acknowledgements.
         if self.bug == Bug::LeaseRestarts && is_behind { (None, false) } else { self.real.last_ack() }
     }
+}
+
+/// Rewrites an entry, so that it ends each hold that it would keep for its steps.
+fn end_released_holds(entry: Vec<u8>) -> Vec<u8> {
+    let Ok(Batch { term, time, records }) = Batch::decode(&entry) else { return entry };
+    let mut encoder = BatchEncoder::at_level(Level::of_encoded(&entry), term, time);
+    for record in records {
+        encoder.push(&match record {
+            Record::Hold(hold) if hold.is_released() => {
+                Record::Drop { lock: hold.lock, fence: hold.fence, reason: DropReason::Released }
+            }
+            other => other,
+        });
+    }
+    encoder.into_bytes()
 }
