@@ -2,14 +2,19 @@
 //!
 //! A sole founder would raise the level before any fault or follower could interfere. So it stalls until the others have
 //! joined. Meanwhile it acts as a leader of 0.5 to 0.7 whose cluster has never finished its upgrade.
+//!
+//! The cluster then works at the floor, and refuses steps, until the operator finishes the upgrade.
 
+use futures::future::join;
 use lockstead_core::Level;
 use lockstead_raft::sim::StallPoint;
 
 use crate::faults::{self, Damage};
-use crate::script::until;
+use crate::operator::try_to_finish_upgrade;
+use crate::report::Rule;
+use crate::script::{GRANT_MS, until, within};
 use crate::tally::Rare;
-use crate::trace::count;
+use crate::trace::{count, fail};
 use crate::world::{Death, World, sleep_ms};
 
 /// Longer than any founding takes.
@@ -44,4 +49,39 @@ pub(crate) async fn raise_under_faults(world: &World) {
         victims = if dice.percent(30) { all.clone() } else { world.leader().into_iter().collect() };
     }
     until(is_raised).await;
+}
+
+/// Checks that the cluster has stayed at the floor. In some runs the operator then tries to finish the upgrade, and nodes die
+/// at about the time of their marks or of the raise. What is left to do falls into the storm.
+pub(crate) async fn begin_to_finish(world: &World) {
+    if !world.plan.starts_at_level_one {
+        return;
+    }
+    let (dice, all) = (&world.dice, faults::voters(world));
+    let level = || world.judge.lock().table().level();
+    if level() != Level::FLOOR {
+        fail(
+            Rule::Agreement,
+            None,
+            format!("the cluster is at level {}, and nobody has finished the upgrade", level()),
+        );
+    }
+    for _ in 0..dice.pick(&[0, 1, 2, 3]) {
+        within(GRANT_MS, "a leader is elected", until(|| world.leader().is_some())).await;
+        let strike = async {
+            sleep_ms(dice.within(1..=20 * world.plan.latency_ms + 6 * world.plan.sync_ms)).await;
+            if level() == Level::FLOOR {
+                count(Rare::FinishInterrupted);
+            }
+            let victims = if dice.percent(50) { dice.some_of(&all, 50) } else { world.leader().into_iter().collect() };
+            let mut damage = Damage::default();
+            damage.stop(world, &victims, dice.pick(&[Death::Kill, Death::PowerCut]));
+            sleep_ms(dice.magnitude(1..=1_000)).await;
+            damage.undo(world);
+        };
+        join(try_to_finish_upgrade(world, dice.pick(&all)), strike).await;
+        if level() == Level::NEWEST {
+            break;
+        }
+    }
 }

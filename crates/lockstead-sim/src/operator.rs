@@ -1,4 +1,5 @@
-//! The operator, who founds the cluster, changes and moves its members, and takes snapshots, faults or not.
+//! The operator, who founds the cluster, changes and moves its members, takes snapshots and finishes an upgrade, faults
+//! or not.
 //!
 //! The operator makes one change of the membership at a time, and repeats it until it is committed. A node is wiped only
 //! while the others are a majority without it. So every run can end with a working cluster.
@@ -8,16 +9,16 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use lockstead_api::{MemberChange, MemberRequest};
-use lockstead_core::NodeId;
+use lockstead_core::{Level, NodeId};
 use lockstead_raft::JoinAs;
 use lockstead_raft::sim::Members;
 use tokio::task::JoinSet;
 
 use crate::old_data;
-use crate::report::Topic;
+use crate::report::{Rule, Topic};
 use crate::script::until;
 use crate::tally::Rare;
-use crate::trace::{count, note};
+use crate::trace::{count, fail, note};
 use crate::world::{Death, Node, Start, World, machine_of, sleep_ms};
 
 const VOTERS_MAX: usize = 7;
@@ -62,6 +63,9 @@ pub(crate) fn start(world: &Rc<World>) -> Shift {
     let operator = Rc::new(Operator { world: world.clone(), generation: Cell::new(0), is_over: Cell::new(false) });
     let mut tasks = JoinSet::new();
     tasks.spawn_local(operator.clone().do_chores());
+    if world.plan.starts_at_level_one {
+        tasks.spawn_local(operator.clone().finish_upgrade());
+    }
     if world.plan.changes_members {
         tasks.spawn_local(operator.clone().change_members());
     }
@@ -124,6 +128,14 @@ impl Operator {
                 }
                 _ => {}
             }
+        }
+    }
+
+    /// Every member has to answer for this, so it may succeed only after the storm.
+    async fn finish_upgrade(self: Rc<Self>) {
+        self.pause().await;
+        while !try_to_finish_upgrade(&self.world, self.any_member()).await {
+            sleep_ms(AGAIN_MS).await;
         }
     }
 
@@ -240,4 +252,15 @@ pub(crate) async fn ask(world: &World, number: usize, change: MemberChange) -> b
     };
     say(&format!("{what} at m{number}: {result}"));
     matches!(done, Ok(Ok(_)))
+}
+
+/// Asks a machine once to finish the upgrade. Returns whether it says that the cluster is at the newest level.
+pub(crate) async fn try_to_finish_upgrade(world: &World, number: usize) -> bool {
+    let done = world.call(number, PATIENCE_MS, |replica| async move { replica.finish_upgrade().await }).await;
+    say(&format!("finishes the upgrade at m{number}: {done:?}"));
+    let is_done = matches!(done, Ok(Ok(_)));
+    if is_done && world.judge.lock().table().level() < Level::NEWEST {
+        fail(Rule::Linearizable, None, format!("m{number} says that the upgrade is finished, and no entry does"));
+    }
+    is_done
 }

@@ -63,6 +63,9 @@ pub enum Rule {
     Exclusion,
     /// A lock stays taken until its holder's time and its delay are over, and lease time needs a quorum.
     NoEarlyEnd,
+    /// No hold ends before its live steps, unless a break says that they are dead. A released hold takes no new step, and
+    /// ends with its last one.
+    Steps,
     /// A hold has the terms that were asked for, a request gets one lock of a pool, and no answer promises more than its
     /// TTL.
     Terms,

@@ -61,9 +61,19 @@ pub(crate) enum Rare {
     CallServed,
     Detour,
     LateCleanUp,
+    ReleaseUnderStep,
+    LastStepEnded,
+    LastStepExpired,
+    ReleasedAcrossTerms,
+    BreakUnderStep,
+    LateStepRefused,
+    OwnerWithSequence,
+    NeedsUpgrade,
+    UpgradeFinished,
+    FinishInterrupted,
 }
 
-const NAMED: [(Rare, &str); 56] = [
+const NAMED: [(Rare, &str); 66] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -82,7 +92,7 @@ const NAMED: [(Rare, &str); 56] = [
     (Rare::WatchResumed, "a watch resumed"),
     (Rare::JointConsensus, "a joint consensus"),
     (Rare::Replacement, "a wiped node replaced"),
-    (Rare::Upgrade, "a level raised"),
+    (Rare::Upgrade, "a level raised to the floor"),
     (Rare::RaiseUnderWay, "a leader lost before its raise of the level was committed"),
     (Rare::FullEntry, "a full entry"),
     (Rare::GiveBackJudged, "a give-back whose time was checked"),
@@ -120,6 +130,16 @@ const NAMED: [(Rare, &str); 56] = [
     (Rare::CallServed, "a call whose result was checked in a calm"),
     (Rare::Detour, "a program that lost one node in a calm"),
     (Rare::LateCleanUp, "a hold that a client ended long after its caller"),
+    (Rare::ReleaseUnderStep, "a release under a step"),
+    (Rare::LastStepEnded, "a released hold that its last step ended"),
+    (Rare::LastStepExpired, "a released hold whose last step expired"),
+    (Rare::ReleasedAcrossTerms, "a released hold whose steps went on under the next leader"),
+    (Rare::BreakUnderStep, "a break under a step"),
+    (Rare::LateStepRefused, "a step's beginning refused after its end"),
+    (Rare::OwnerWithSequence, "a grant with an owner and a sequence number"),
+    (Rare::NeedsUpgrade, "a request refused until the upgrade is finished"),
+    (Rare::UpgradeFinished, "an upgrade finished"),
+    (Rare::FinishInterrupted, "a node lost while an upgrade was being finished"),
 ];
 
 /// How often each rare path was reached.

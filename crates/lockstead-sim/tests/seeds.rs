@@ -97,6 +97,7 @@ finds! {
     a_forgotten_revocation_is_found: "revocation-forgotten" breaks Agreement,
     a_permit_too_many_is_found: "permit-too-many" breaks Terms,
     a_renewal_that_moves_the_snapshot_index_is_found: "renewal-moves-snapshot" breaks Agreement,
+    a_release_that_ignores_steps_is_found: "release-ignores-steps" breaks Steps,
 }
 
 /// The searches that take many seeds. `.ci/full` runs them.

@@ -70,11 +70,12 @@ impl Judge {
 
     /// Notes when a hold that was just stated will be over. The record's own deadline is not asked.
     pub(super) fn note_due_end(&mut self, hold: &Hold, before: Option<&Hold>) {
+        let end_of_steps = self.due_end_of_steps(hold);
         let Some(calm) = &mut self.calm else { return };
         let delay_ms = at_most_ms(before.map_or(0, |before| before.delay_ms));
         let waited_ms = now() - self.requests[serial_of(&hold.metadata)].facts.made_at;
         let end = match hold.cooldown.as_deref() {
-            None => Some(now() + at_most_ms(hold.ttl.as_ms()) + waited_ms / 100),
+            None => end_of_steps.or(Some(now() + at_most_ms(hold.ttl.as_ms()) + waited_ms / 100)),
             Some(Cooldown::Broken(_)) => calm.ends.get(&hold.fence).map(|end| end + delay_ms),
             Some(_) => Some(now() + delay_ms),
         };

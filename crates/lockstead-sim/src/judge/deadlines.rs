@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use lockstead_core::{Fence, Hold, LeaseTime};
+use lockstead_core::{Fence, Hold, LeaseTime, StepId};
 
+use super::steps::key_of;
 use super::{Judge, Serial, serial_of, short};
 use crate::report::Rule;
 use crate::trace::{fail, now};
@@ -26,13 +27,18 @@ impl Deadlines {
         self.appended.entry((term, last_index)).or_insert_with(now);
     }
 
-    /// Takes in a grant, a renewal or a cooldown. Only a Redis client may shorten a hold.
+    fn promise(&mut self, deadline: LeaseTime, serial: Serial, lasts_until: u64) {
+        let known = self.promised.entry((deadline, serial)).or_default();
+        *known = lasts_until.max(*known);
+    }
+
+    /// Takes in a grant, a renewal or a cooldown. Only a Redis client may shorten a hold, or a release under steps.
     pub(super) fn note_stated(&mut self, hold: &Hold, before: Option<&Hold>) {
         if hold.cooldown.is_some() || hold.is_redis() {
             return;
         }
         self.ttls.entry(hold.fence).or_default().push((now(), hold.ttl.as_ms()));
-        if before.is_some_and(|before| hold.deadline < before.deadline) {
+        if !hold.is_released() && before.is_some_and(|before| hold.deadline < before.deadline) {
             let text = format!("a renewal shortens {} of request {}", short(hold.fence), serial_of(&hold.metadata));
             fail(Rule::NoEarlyEnd, Some(&hold.lock), text);
         }
@@ -47,11 +53,19 @@ impl Judge {
         ttls[first..].iter().map(|(_, ttl_ms)| *ttl_ms).min().unwrap_or(0)
     }
 
-    /// Notes that the present deadline of a hold must not come before this true time.
+    /// Notes that the present deadline of a hold must not come before this true time. A released hold owes that
+    /// only to its steps.
     pub(crate) fn note_promise(&mut self, fence: Fence, lasts_until: u64) {
-        if let Some(hold) = self.log.holds.get(&fence).filter(|hold| hold.cooldown.is_none()) {
-            let known = self.deadlines.promised.entry((hold.deadline, serial_of(&hold.metadata))).or_default();
-            *known = lasts_until.max(*known);
+        if let Some(hold) = self.log.holds.get(&fence).filter(|hold| hold.cooldown.is_none() && !hold.is_released()) {
+            self.deadlines.promise(hold.deadline, serial_of(&hold.metadata), lasts_until);
+        }
+    }
+
+    /// Notes that the present deadline of a step must not come before this true time.
+    pub(crate) fn note_promise_to_step(&mut self, serial: Serial, (fence, id): (Fence, StepId), lasts_until: u64) {
+        // After its end, a late copy may have begun the step again with a shorter TTL.
+        if let Some(deadline) = self.steps.deadline_of(fence, id).filter(|_| !self.steps.is_end_sent(&key_of(id))) {
+            self.deadlines.promise(deadline, serial, lasts_until);
         }
     }
 

@@ -1,11 +1,11 @@
 //! The checks of the committed log, record by record.
 
 use lockstead_core::jobs::RunResult;
-use lockstead_core::{Applied, Batch, Cooldown, DropReason, Fence, Hold, KeyName, Live, Record, Residue, Table};
+use lockstead_core::{Applied, Batch, Cooldown, DropReason, Fence, Hold, KeyName, Level, Live, Record, Residue, Table};
 use lockstead_raft::sim::{LogEntry, Members, Payload};
 
 use super::reads::WatchEvent;
-use super::{Judge, fit, serial_of, short};
+use super::{Judge, fit, serial_of, short, short_step};
 use crate::report::{Rule, Topic};
 use crate::tally::Rare;
 use crate::trace::{count, fail, note, now};
@@ -42,7 +42,7 @@ impl Judge {
                     table.apply_with_events(index, term, &bytes, &mut |_, event| events.extend(WatchEvent::of(&event)));
                 let batch = Batch::decode(&bytes).expect("a replica has applied it");
                 if table.level() > level {
-                    count(Rare::Upgrade);
+                    count(if table.level() > Level::FLOOR { Rare::UpgradeFinished } else { Rare::Upgrade });
                 }
                 if bytes.len() >= self.plan.bounds.entry_bytes {
                     count(Rare::FullEntry);
@@ -171,6 +171,7 @@ impl Judge {
         residue.delay_max_ms = residue.delay_max_ms.max(hold.delay_ms);
         self.log.done.extend(hold.done.then_some(hold.fence));
         self.note_totals(index, hold);
+        self.check_steps(index, hold, before.as_ref());
         self.note_due_end(hold, before.as_ref());
         self.deadlines.note_stated(hold, before.as_ref());
         self.swaps.note_stated(hold);
@@ -182,7 +183,8 @@ impl Judge {
                 self.check_result(&before, Some(RunResult::Failed));
             }
             (Some(before), None) if before.token == hold.token => {
-                describe(index, hold, "is renewed");
+                let what = if hold.is_released() { "is released" } else { "is renewed" };
+                describe(index, hold, &format!("{what}{}", steps_of(hold)));
                 self.check_terms(hold);
             }
             _ => {
@@ -230,6 +232,7 @@ impl Judge {
         self.note_totals(index, &hold);
         self.note_holders(index, &hold);
         self.check_end(&hold);
+        self.check_end_of_steps(index, &hold, reason);
         self.programs.note_end(&hold, reason);
         let result = match reason {
             DropReason::Released => {
@@ -281,4 +284,9 @@ impl Judge {
 fn describe(index: u64, hold: &Hold, what: &str) {
     let (request, locks) = (serial_of(&hold.metadata), hold.terms().locks().cloned().collect());
     note(Topic::Locks(locks), format!("entry {index}: {} of request {request} {what}", short(hold.fence)));
+}
+
+fn steps_of(hold: &Hold) -> String {
+    let steps: Vec<_> = hold.running_steps().iter().map(|step| short_step(step.id)).collect();
+    if steps.is_empty() { String::new() } else { format!(", with {}", steps.join(" and ")) }
 }

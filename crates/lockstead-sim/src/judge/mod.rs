@@ -9,10 +9,11 @@
 //! | `jobs.rs` | the records of jobs with the results that clients have reported |
 //! | `notes.rs` | pauses and sequence numbers with the grants, and with what operators have asked for |
 //! | `requests.rs` | each grant with the request that it is for, and with the other requests |
+//! | `steps.rs` | the end of each hold with its steps, and the steps with what clients have asked for |
 //! | `claims.rs` | the times in which clients count on their locks, with each other and with the log |
 //! | `deadlines.rs` | each deadline in lease time with the true time that its client was promised |
 //! | `wall_clocks.rs` | cluster time with true time, while at most one clock is wrong |
-//! | `replies.rs`, `reads.rs` | what callers and watchers were told, with the states that the log went through |
+//! | `replies.rs`, `step_replies.rs`, `reads.rs` | what callers and watchers were told, with the states that the log went through |
 //! | `cancels.rs` | the holds of each request id with the cancels that were answered |
 //! | `swaps.rs` | what Redis clients were told, with the swaps that were committed |
 //! | `lineage.rs` | a restored or recovered cluster with the lost one, and each grant with the cluster's beginning |
@@ -36,6 +37,8 @@ mod replicas;
 mod replies;
 mod requests;
 mod reverts;
+mod step_replies;
+mod steps;
 mod swaps;
 mod tries;
 mod wall_clocks;
@@ -50,6 +53,7 @@ use lockstead_raft::sim::{LogEntry, Members, Payload};
 use self::calm::Calm;
 use self::cancels::Cancels;
 pub(crate) use self::claims::Claim;
+use self::claims::Claims;
 use self::deadlines::Deadlines;
 use self::history::History;
 use self::jobs::Jobs;
@@ -65,6 +69,8 @@ pub(crate) use self::replies::Visit;
 use self::requests::{Abandoned, Asked};
 pub(crate) use self::requests::{LABEL, Request, Serial, label_of, serial_of};
 use self::reverts::Revert;
+use self::steps::Steps;
+pub(crate) use self::steps::short_step;
 use self::swaps::Swaps;
 use self::tries::Tries;
 pub(crate) use self::tries::{TryEnd, TryNumber};
@@ -83,6 +89,7 @@ pub(crate) struct Judge {
     jobs: Jobs,
     notes: Notes,
     programs: Programs,
+    steps: Steps,
     swaps: Swaps,
     deadlines: Deadlines,
     wall_clocks: WallClocks,
@@ -93,7 +100,7 @@ pub(crate) struct Judge {
     cancels: Cancels,
     /// The requests whose callers have left, and whose grants are due to be given back.
     abandoned: Vec<Abandoned>,
-    claims: BTreeMap<Serial, Claim>,
+    claims: Claims,
     calm: Option<Calm>,
     inheritance: Option<Inheritance>,
     revert: Option<Revert>,
@@ -149,6 +156,7 @@ impl Judge {
             jobs: Jobs::default(),
             notes: Notes::default(),
             programs: Programs::default(),
+            steps: Steps::default(),
             swaps: Swaps::default(),
             deadlines: Deadlines::default(),
             wall_clocks: WallClocks::default(),
@@ -158,7 +166,7 @@ impl Judge {
             asked: Asked::default(),
             cancels: Cancels::default(),
             abandoned: Vec::new(),
-            claims: BTreeMap::new(),
+            claims: Claims::default(),
             calm: None,
             inheritance: None,
             revert: None,

@@ -1,6 +1,6 @@
 //! The checks of each replica. The judge looks after each millisecond, and compares whatever has changed.
 
-use lockstead_core::{NodeId, Table};
+use lockstead_core::{Hold, NodeId, Table};
 use lockstead_raft::Replica;
 use lockstead_raft::sim::{self, Inside, LogEntry, MemoryDisk};
 use tokio::runtime::Runtime;
@@ -91,7 +91,8 @@ impl Judge {
 
     fn check_snapshots(&self, id: NodeId, disk: &MemoryDisk) {
         let tokens = self.log.holds.values().map(|hold| &hold.token.0[..]);
-        let secrets: Vec<&[u8]> = HOLD_MARKS.iter().map(|mark| mark.as_bytes()).chain(tokens).collect();
+        let step_ids = self.log.holds.values().flat_map(Hold::running_steps).map(|step| &step.id.0.0[..]);
+        let secrets: Vec<&[u8]> = HOLD_MARKS.iter().map(|mark| mark.as_bytes()).chain(tokens).chain(step_ids).collect();
         for file in disk.snapshots() {
             if let Some(secret) = secrets.iter().find(|secret| file.windows(secret.len()).any(|part| part == **secret))
             {

@@ -4,8 +4,9 @@
 //! committed when the request arrived, here called `since`, and the one that is last committed when it returns.
 
 use lockstead_core::jobs::{JobRefusal, JobSetting};
+use lockstead_core::steps::STEPS_MAX;
 use lockstead_core::{
-    Acquire, Fence, Get, HeldBy, HolderView, Key, KeyAction, Limited, LockKey, LockView, Op, Outcome,
+    Acquire, Fence, Get, HeldBy, HolderView, Key, KeyAction, Level, Limited, LockKey, LockView, Op, Outcome, StepChange,
 };
 
 use super::tries::has_to_wait;
@@ -46,6 +47,9 @@ impl Judge {
         if let (Op::Cancel(cancel), Outcome::GaveBack | Outcome::CancelNoted) = (op, outcome) {
             self.note_cancelled(cancel, visit, outcome);
         }
+        if let (Op::Step(_, _, StepChange::End(id)), Outcome::Steps(_) | Outcome::NotHolder) = (op, outcome) {
+            self.note_step_ended(*id, visit);
+        }
     }
 
     /// Checks that a call took a round trip. Only a quorum that answers after the request knows who leads.
@@ -61,7 +65,11 @@ impl Judge {
         let key = visit.serial.and_then(|serial| self.table().keys().get(self.requests[serial].key.as_ref()?));
         match (op, outcome) {
             (Op::Swap(swap), _) if *outcome != Outcome::Swapped && self.was_applied(swap, visit.decided) => false,
-            (_, Outcome::NeedsUpgrade) => self.log.tables[position(since)].level() < op.level(),
+            (_, Outcome::NeedsUpgrade) => {
+                count(Rare::NeedsUpgrade);
+                self.log.tables[position(since)].level() < level_for(op)
+            }
+            _ if self.table().level() < level_for(op) => false,
             (_, Outcome::Denied(_)) => {
                 count(Rare::KeyDenied);
                 key.is_some_and(Key::is_revoked)
@@ -92,6 +100,7 @@ impl Judge {
                 key.is_some_and(|key| key.is_revoked() || change.action != KeyAction::Revoke)
             }
             (Op::Swap(swap), Outcome::Swapped | Outcome::Seen(_)) => self.was_swap_so(swap, visit, outcome),
+            (Op::Step(_, owner, change), _) => self.was_step_so(owner, *change, visit, outcome),
             // The caller knows the fence that these are about, and has it checked.
             (Op::Renew(_), Outcome::Renewed(_) | Outcome::NotHolder)
             | (Op::Release(_), Outcome::Released | Outcome::NotHolder)
@@ -102,9 +111,9 @@ impl Judge {
         }
     }
 
-    /// Checks an answer that says that a hold is over.
+    /// Checks an answer that says that a hold is over, or lasts only for its steps.
     pub(crate) fn check_gone(&self, fence: Fence) {
-        if let Some(hold) = self.log.holds.get(&fence).filter(|_| !self.is_gone(fence)) {
+        if let Some(hold) = self.log.holds.get(&fence).filter(|hold| !self.is_gone(fence) && !hold.is_released()) {
             let text = format!("{} of request {} is said to be over", short(fence), serial_of(&hold.metadata));
             fail(Rule::Linearizable, Some(&hold.lock), text);
         }
@@ -120,7 +129,9 @@ impl Judge {
 
     fn was_viewed(&self, lock: &LockKey, visit: Visit, view: &LockView) -> bool {
         let tries = || self.tries.recent.values().filter(|it| it.may_wait(visit.arrived) && it.is_for(lock));
-        self.was_shown(lock, self.log.index_before(visit.arrived), &view.holders)
+        let since = self.log.index_before(visit.arrived);
+        self.was_shown(lock, since, &view.holders)
+            && view.holders.iter().all(|holder| self.shows_release(holder, since))
             && view.waiters.iter().all(|waiter| tries().any(|it| it.serial == serial_of(&waiter.metadata)))
     }
 
@@ -175,7 +186,11 @@ impl Judge {
             Limited::Jobs => limit == self.plan.jobs_max && self.jobs.count.was(since, is_current) && current >= limit,
             Limited::JobsOfKey => is_of_key && self.jobs.count.was(since, |all| *all >= current) && current >= limit,
             Limited::Sequences => limit == self.plan.jobs_max && current + places > limit,
-            Limited::Steps => false,
+            Limited::Steps => {
+                let was_full =
+                    matches!(op, Op::Step(_, owner, StepChange::Begin(..)) if self.had_most_steps(owner, since));
+                was_full && limit == STEPS_MAX as u64 && current == limit
+            }
             Limited::SequencesOfKey => is_of_key && current + places > limit,
             Limited::Fences | Limited::JobBytes | Limited::Pauses => false,
         }
@@ -204,5 +219,14 @@ impl Judge {
             (Op::SetJob(_, setting), Outcome::JobChanged) => is_paused(*setting != JobSetting::Resume),
             _ => false,
         }
+    }
+}
+
+/// The level that a request needs. The judge doesn't ask the product for it.
+fn level_for(op: &Op) -> Level {
+    match op {
+        Op::Step(..) => Level::SIX,
+        Op::Acquire(acquire) if acquire.owner.is_some() && acquire.sequence.is_some() => Level::SIX,
+        _ => Level::FLOOR,
     }
 }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lockstead_core::jobs::RunResult;
 use lockstead_core::swap::{Change, Standing};
-use lockstead_core::{Fence, Hold, Key, KeyName, LockKey, Metadata, NodeId, Op, Share, Ttl, WallTime};
+use lockstead_core::{
+    Fence, Hold, Key, KeyName, Level, LockKey, Metadata, NodeId, Op, Share, StepChange, Ttl, WallTime,
+};
 
 use super::{Judge, fit, short};
 use crate::report::Rule;
@@ -68,8 +70,11 @@ struct Granted {
 pub(super) struct Asked {
     /// By token.
     releases: BTreeMap<[u8; 16], Option<RunResult>>,
-    swaps: BTreeSet<Fence>,
+    /// The releases of Redis clients and of pipelines.
+    releases_by_fence: BTreeSet<Fence>,
     breaks: BTreeSet<Fence>,
+    /// The breaks that say that the holder is dead.
+    frees: BTreeSet<Fence>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -98,11 +103,16 @@ pub(crate) fn serial_of(metadata: &Metadata) -> Serial {
 impl Asked {
     /// The result with which a client has released a hold.
     pub(super) fn to_release(&self, hold: &Hold) -> Result<Option<RunResult>, Unasked> {
-        self.releases.get(&hold.token.0).copied().or(self.swaps.contains(&hold.fence).then_some(None)).ok_or(Unasked)
+        let by_fence = self.releases_by_fence.contains(&hold.fence).then_some(None);
+        self.releases.get(&hold.token.0).copied().or(by_fence).ok_or(Unasked)
     }
 
     pub(super) fn to_break(&self, fence: Fence) -> bool {
         self.breaks.contains(&fence)
+    }
+
+    pub(super) fn to_free(&self, fence: Fence) -> bool {
+        self.frees.contains(&fence)
     }
 }
 
@@ -124,6 +134,9 @@ impl Judge {
     pub(crate) fn note_sent(&mut self, serial: Option<Serial>, op: &Op) {
         self.jobs.note_sent(op);
         self.notes.note_sent(op);
+        if let (Op::Step(_, _, change), Some(serial)) = (op, serial) {
+            self.steps.note_sent(serial, *change);
+        }
         match (op, serial.map(|serial| &mut self.requests[serial].facts)) {
             (Op::Acquire(acquire), Some(facts)) => {
                 facts.tries += 1;
@@ -135,14 +148,24 @@ impl Judge {
             }
             (Op::Release(release), _) => self.asked.releases.extend(release.token.map(|it| (it.0, release.result))),
             (Op::Cancel(cancel), _) => drop(self.cancels.sent.insert(cancel.request_id.clone())),
-            (Op::Break(breaking), _) => drop(self.asked.breaks.insert(breaking.fence)),
+            (Op::Break(breaking), _) => {
+                self.asked.breaks.insert(breaking.fence);
+                if breaking.holder_is_dead {
+                    self.asked.frees.insert(breaking.fence);
+                    self.claims.give_up_steps(breaking.fence);
+                }
+            }
+            (Op::Step(_, _, StepChange::Release(fence)), _) => drop(self.asked.releases_by_fence.insert(*fence)),
+            (Op::Step(_, _, StepChange::End(id)), _) => self.claims.give_up_step(*id),
             (Op::Swap(swap), _) => {
                 for step in &swap.steps {
                     match (&step.change, &step.expected) {
                         (Some(Change::Take(ttl, label) | Change::Retime(ttl, label)), _) => {
                             self.requests[serial_of(label)].facts.ttls.push(*ttl);
                         }
-                        (Some(Change::End), Standing::Open { fence, .. }) => drop(self.asked.swaps.insert(*fence)),
+                        (Some(Change::End), Standing::Open { fence, .. }) => {
+                            self.asked.releases_by_fence.insert(*fence);
+                        }
                         _ => {}
                     }
                 }
@@ -209,6 +232,12 @@ impl Judge {
         {
             broken(Rule::Keys, &format!("is granted after its key {key:?} was revoked"));
         }
+        if hold.owner.is_some() && request.sequence.is_some() {
+            count(Rare::OwnerWithSequence);
+            if self.table().level() < Level::SIX {
+                broken(Rule::Terms, "has an owner and a sequence number below level 6");
+            }
+        }
         if self.is_job_closed(&hold.lock, request.period) {
             broken(Rule::OneSuccess, "runs a job that is paused, or a period that is done");
         }
@@ -253,10 +282,12 @@ impl Judge {
         }
     }
 
-    /// The hold of a request whose only try was abandoned, and the time of its grant. Another try could have claimed it.
+    /// The hold of a request whose only try was abandoned, and the time of its grant. Another try, or a step, could have
+    /// claimed it.
     pub(super) fn unread_grant(&self, serial: Serial) -> Option<(&Hold, u64)> {
         let facts = &self.requests[serial].facts;
-        let granted = facts.grants.first().filter(|granted| facts.tries == 1 && granted.term == self.term())?;
+        let is_unclaimed = facts.tries == 1 && !self.steps.pipelines.contains(&serial);
+        let granted = facts.grants.first().filter(|granted| is_unclaimed && granted.term == self.term())?;
         let hold = self.log.holds.get(&granted.fence).filter(|hold| hold.cooldown.is_none())?;
         Some((hold, self.log.times[super::position(granted.index)]))
     }

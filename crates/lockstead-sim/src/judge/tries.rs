@@ -88,7 +88,7 @@ impl Judge {
     }
 
     /// Whether a pause, a hold-off or these holders, with the tries that may have waited before it at some moment from
-    /// `since_ms` on, keep a try from a lock.
+    /// `since_ms` on, keep a try from a lock. An owner also waits for its own released hold, even if there is room.
     pub(super) fn is_blocked(&self, number: TryNumber, lock: &LockKey, holders: &[Fence], since_ms: u64) -> bool {
         let own = &self.tries.recent[&number];
         let held = holders.iter().map(|fence| self.log.shares[fence]).chain([own.acquire.terms().share]);
@@ -102,7 +102,9 @@ impl Judge {
         let others = self.tries.recent.iter().filter(|(other, _)| **other != number).map(|(_, other)| other);
         let waiting = others.filter(|other| other.may_wait(since_ms) && other.is_for(lock) && is_before(other));
         let since = self.log.index_before(since_ms);
+        let is_own_released = |fence| self.steps.releases.get(fence).is_some_and(|it| it.serial == own.serial);
         self.notes.was_paused(lock, since)
+            || holders.iter().any(is_own_released)
             || self.log.was_held_off(since)
             || !fit(held.clone())
             || !fit(held.chain(waiting.map(|other| other.acquire.terms().share)))

@@ -4,13 +4,13 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-use lockstead_core::{Acquire, Caller, Get, HolderView, LockKey, Op, Outcome, OutcomeView};
+use lockstead_core::{Acquire, Caller, Get, HolderView, LockKey, Op, Outcome, OutcomeView, StepChange};
 use lockstead_raft::{Reply, SubmitError};
 
 use super::serve::{Sent, Served, serve};
 use super::{Kind, LOCK_PREFIX, lock, ttl};
 use crate::dice::Dice;
-use crate::judge::{Serial, short};
+use crate::judge::{Serial, short, short_step};
 use crate::report::Topic;
 use crate::tally::Rare;
 use crate::trace::{count, note};
@@ -119,7 +119,8 @@ impl Client {
         self.send_together(call, by, requests).await.swap_remove(position)
     }
 
-    /// The other requests of a batch: reads, which are repeated after an unknown outcome, and acquires, which are not.
+    /// The other requests of a batch: reads, which are repeated after an unknown outcome, and acquires, which are not. All
+    /// of them need only the floor.
     fn companions(&self, call: Call, by: &Caller, op: &Op) -> Vec<Sent> {
         let may_wait = matches!(op, Op::Swap(_) | Op::Acquire(Acquire { wait_ms: 1.., .. }));
         if call.held_back_ms.is_none()
@@ -229,7 +230,11 @@ fn asked(op: &Op) -> String {
         }
         Op::Cancel(cancel) => format!("cancel {names}, except {:?}", cancel.except_fence.map(short)),
         Op::Renew(renew) => format!("renew {names}, {:?}, done: {}", renew.ttl, renew.done),
-        Op::Step(_, _, change) => format!("step of {names}: {change:?}"),
+        Op::Step(_, _, StepChange::Find) => format!("look at the owner's hold of {names}"),
+        Op::Step(_, _, StepChange::Begin(id, ttl)) => format!("begin {} under {names}, {ttl:?}", short_step(*id)),
+        Op::Step(_, _, StepChange::Renew(id, ttl)) => format!("renew {} under {names}, {ttl:?}", short_step(*id)),
+        Op::Step(_, _, StepChange::End(id)) => format!("end {} under {names}", short_step(*id)),
+        Op::Step(_, _, StepChange::Release(fence)) => format!("release {} of {names}", short(*fence)),
         Op::Release(release) => format!("release {names}, result: {:?}", release.result),
         Op::Get(_) | Op::GiveBack(_) => format!("get {names}"),
         Op::Break(breaking) => format!("break {}, holder is dead: {}", short(breaking.fence), breaking.holder_is_dead),
@@ -243,6 +248,9 @@ fn asked(op: &Op) -> String {
 
 fn answered(Reply { outcome, waited_ms }: &Reply) -> String {
     let fences = |holders: &[HolderView]| holders.iter().map(|holder| short(holder.fence)).collect::<Vec<_>>();
+    if let Outcome::Steps(report) = outcome {
+        return format!("{} has {} steps, is released: {}", short(report.fence), report.steps, report.is_released);
+    }
     match outcome.view() {
         OutcomeView::Granted { grant, .. } => {
             format!("granted {}, waited {waited_ms} ms, left {} ms", short(grant.fence), grant.left_ms)

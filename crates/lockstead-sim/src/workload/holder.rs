@@ -21,13 +21,13 @@ use crate::world::sleep_ms;
 pub(super) const TRIES_MAX: u64 = 4;
 
 /// The parts of an answer from which a client computes its deadline.
-struct Promise {
-    sent: u64,
-    waited_ms: u64,
-    left_ms: u64,
-    ttl: Ttl,
+pub(super) struct Promise {
+    pub(super) sent: u64,
+    pub(super) waited_ms: u64,
+    pub(super) left_ms: u64,
+    pub(super) ttl: Ttl,
     /// The moment until which the hold surely lasts, by the TTL that was asked for.
-    lasts_until: u64,
+    pub(super) lasts_until: u64,
 }
 
 /// The least true time in which the fastest clock counts this much, less its rounding.
@@ -164,19 +164,23 @@ impl Client {
     }
 
     fn count_on(&self, wish: &Wish, fence: Fence, promise: &Promise) {
+        let claim = self.claim_of(wish, fence, promise);
+        self.world.judge.lock().note_promise(fence, promise.lasts_until);
+        if wish.released != Some(fence) {
+            self.world.judge.lock().claim(wish.serial, claim);
+        }
+    }
+
+    pub(super) fn claim_of(&self, wish: &Wish, fence: Fence, promise: &Promise) -> Claim {
         let Promise { sent, waited_ms, left_ms, ttl, lasts_until } = *promise;
         if left_ms > ttl.as_ms() {
             let text = format!("request {} is told that {left_ms} ms are left of {} ms", wish.serial, ttl.as_ms());
             fail(Rule::Terms, Some(&wish.acquire.lock), text);
         }
-        self.world.judge.lock().note_promise(fence, lasts_until);
-        if wish.released == Some(fence) {
-            return;
-        }
         let margin_ms = (ttl.as_ms() / 100 + waited_ms / 1_000).max(10);
         let works_until = sent + self.true_ms((waited_ms + left_ms).saturating_sub(margin_ms));
         let kept_until = works_until.max(lasts_until) + at_least_ms(wish.acquire.delay_ms);
-        self.world.judge.lock().claim(wish.serial, Claim { fence: Some(fence), works_until, kept_until });
+        Claim { fence: Some(fence), works_until, kept_until }
     }
 
     /// A renewal through any of the hold's locks, by its token or its owner.

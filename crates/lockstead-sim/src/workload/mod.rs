@@ -6,6 +6,7 @@ mod holder;
 mod jobs;
 mod keys;
 mod notes;
+mod pipeline;
 mod reader;
 mod redis;
 mod serve;
@@ -64,10 +65,12 @@ pub(crate) enum Kind {
     Poll,
     /// Some locks are paused, and taken with sequence numbers.
     Notes,
+    /// Steps work under an owner's hold, which is released meanwhile.
+    Pipeline,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 20] = [
         Self::Shared,
         Self::Semaphore,
         Self::Set,
@@ -87,6 +90,7 @@ impl Kind {
         Self::Cancel,
         Self::Poll,
         Self::Notes,
+        Self::Pipeline,
     ];
 }
 
@@ -164,6 +168,8 @@ impl Client {
         while self.pause(1..=400).await {
             if self.sometimes(Kind::Redis, 15) {
                 self.hold_as_redis().await;
+            } else if self.sometimes(Kind::Pipeline, 20) {
+                self.run_pipeline().await;
             } else {
                 self.hold().await;
             }

@@ -7,6 +7,7 @@ use lockstead_core::{Acquire, Caller, Extent, Fence, KeyName, LockKey, Metadata,
 use super::client::Client;
 use super::notes::is_noted;
 use super::{Kind, OWNER_PREFIX, lock, request_id, ttl};
+use crate::dice::Dice;
 use crate::judge::{Request, Serial, label_of};
 use crate::trace::now;
 use crate::world::EPOCH_MS;
@@ -63,6 +64,11 @@ pub(crate) fn owner_of(serial: Serial) -> OwnerName {
     OwnerName::parse(&format!("{OWNER_PREFIX}{serial}")).expect("a short name")
 }
 
+/// A sequence number. The numbers rise with time, but not in the order of the requests.
+pub(super) fn any_sequence(dice: &Dice) -> u64 {
+    now() / 500 + dice.within(0..=4)
+}
+
 impl Client {
     /// Tells the judge of an acquire. `behind` are the waiters that a read has shown.
     pub(crate) fn register(
@@ -114,8 +120,7 @@ impl Client {
         }
         acquire.unless_done = is_ordinary && self.sometimes(Kind::Done, 25);
         let is_noted = acquire.terms().locks().all(is_noted) && acquire.terms().share == Share::EXCLUSIVE;
-        // The numbers rise with time, but not in the order of the requests.
-        acquire.sequence = (is_ordinary && is_noted && dice.percent(80)).then(|| now() / 500 + dice.within(0..=4));
+        acquire.sequence = (is_ordinary && is_noted && dice.percent(80)).then(|| any_sequence(dice));
         acquire
     }
 
