@@ -21,6 +21,7 @@ mod requests;
 mod rollbacks;
 mod snapshots;
 mod stage;
+mod steps;
 mod swaps;
 mod vitals;
 
@@ -75,8 +76,12 @@ fn found_and_play(bug: &'static str, plan: Plan, scenario: Scenario) {
     });
 }
 
+fn seed() -> u64 {
+    std::env::var("LOCKSTEAD_TEST_SEED").map_or(1, |seed| seed.parse().expect("a seed is a number"))
+}
+
 fn play_boxed(bug: &'static str, plan: Plan, scenario: Scenario) {
-    let seed = std::env::var("LOCKSTEAD_TEST_SEED").map_or(1, |seed| seed.parse().expect("a seed is a number"));
+    let seed = seed();
     let report = crate::play(seed, bug, plan, Dice::new(seed), async |world| {
         let stage = Stage { client: Client::new(world.clone(), Rc::new(Cell::new(false))), world };
         within(120_000, "the scenario ends", scenario(stage)).await;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use lockstead_api::{ClusterAnswer, MemberAnswer, MemberChange, MemberError, MemberRequest};
-use lockstead_core::{Acquire, Caller, ClusterId, Get, Grant, HolderView, LockView, NodeId, Op};
+use lockstead_core::{Acquire, Caller, ClusterId, Get, Grant, Hold, HolderView, LockView, NodeId, Op, StepChange};
 use lockstead_raft::NotReady;
 
 use super::*;
 use crate::faults::{self, Damage, links};
 use crate::script::until;
 use crate::trace::has_line;
-use crate::workload::{Wish, lock, plain_acquire};
+use crate::workload::{Wish, lock, owner_of, plain_acquire};
 use crate::world::Death;
 
 /// The time that a node has for one try of a client that goes from node to node.
@@ -77,6 +77,11 @@ impl Stage {
     /// Whether the committed log has a hold of this lock.
     pub(super) fn is_held(&self, name: &str) -> bool {
         !self.world.judge.lock().table().holds(&lock(name)).is_empty()
+    }
+
+    /// The first hold of this lock in the committed log.
+    pub(super) fn committed_hold(&self, name: &str) -> Option<Hold> {
+        self.world.judge.lock().table().holds(&lock(name)).iter().next().cloned()
     }
 
     pub(super) async fn until(&self, what: &str, bound_ms: u64, is_so: impl Fn() -> bool) {
@@ -226,6 +231,21 @@ impl Stage {
             Ok(Outcome::Granted(grant)) => Held { wish, grant },
             other => panic!("{name} is not granted: {other:?}"),
         }
+    }
+
+    /// Takes a free lock for a pipeline.
+    pub(super) async fn take_as_owner(&self, name: &str, ttl_ms: u64) -> Held {
+        let mut wish = self.wish(name, ttl_ms, 0);
+        wish.acquire.owner = Some(owner_of(wish.serial));
+        match self.ask(Call::to(self.leader(), TIME_LEFT_MS), &wish).await {
+            Ok(Outcome::Granted(grant)) => Held { wish, grant },
+            other => panic!("{name} is not granted: {other:?}"),
+        }
+    }
+
+    /// Sends a request about an owner's hold once. It must be decided.
+    pub(super) async fn step(&self, at: usize, held: &Held, change: StepChange) -> Outcome {
+        self.client.send_step(Call::to(at, TIME_LEFT_MS), &held.wish, change).await.expect("it is decided")
     }
 
     /// Takes a lock as a patient client does: with one request id, it tries these machines in turn.
