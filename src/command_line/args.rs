@@ -58,7 +58,7 @@ pub(crate) enum Command {
     /// The part of `exec` that passes the terminal's signals on.
     #[command(hide = true)]
     ExecRelay(exec::ExecRelayArgs),
-    /// Acquire a lock and print its token.
+    /// Acquire a lock and print its token, or with --owner its fencing token.
     #[command(after_help = acquire::AFTER_HELP)]
     Acquire(acquire::AcquireArgs),
     /// Release a lock, and all locks that were taken in the same request.

@@ -62,6 +62,27 @@ fn an_old_rerun_is_outdated_but_numbers_that_have_started_again_and_a_lost_lock_
 }
 
 #[test]
+fn an_outdated_build_leaves_alone_an_earlier_hold_of_its_owner() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    words(&apis, "acquire L --owner host --newest 105 --ttl 1h").must_exit(0);
+    let mut outdated = start(&cluster, "acquire L --owner host --newest 106 --print token --wait 5m");
+    cluster.wait_until_waiting(1);
+    let _newest = start(&cluster, "exec L --newest 107 --wait 5m true");
+    assert_eq!(outdated.exit_code(), Some(79));
+    words(&apis, "renew L --owner host").must_exit(0);
+}
+
+#[test]
+fn a_build_that_has_lost_its_lock_fails_even_if_a_newer_one_has_followed() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    words(&apis, "acquire L --owner run --newest 105 --ttl 2s").must_exit(0);
+    words(&apis, "exec L --newest 106 --wait 1m true").must_exit(0);
+    must_contain(&words(&apis, "exec L --owner run --newest 105 true").must_exit(76).stderr, &["had expired"]);
+}
+
+#[test]
 fn mistakes_name_the_option_that_was_given() {
     let cluster = Cluster::start(1);
     let apis = cluster.apis();

@@ -26,7 +26,7 @@ fn start(cluster: &Cluster, line: &str) -> Line {
 
 /// Starts a release that waits, and returns once the hold is released.
 fn waiting_release(cluster: &Cluster) -> Line {
-    let release = start(cluster, "lockstead release L --owner run --wait forever");
+    let release = start(cluster, "lockstead release L --owner run --wait forever --json");
     eventually("it is released", secs(20), || is_released(cluster).then_some(()));
     release
 }
@@ -172,6 +172,16 @@ fn a_second_acquire_of_an_owner_is_refused_and_renews_nothing() {
 }
 
 #[test]
+fn an_acquire_of_an_owner_waits_through_an_outage() {
+    let mut cluster = Cluster::start(1);
+    cluster.kill_all();
+    let mut patient = start(&cluster, "lockstead acquire L --owner run --timeout 500ms --wait 5m");
+    words(&cluster.apis(), "acquire L --owner other --timeout 500ms --wait 3s").must_exit(69);
+    cluster.start_all();
+    assert_eq!(patient.exit_code(), Some(0));
+}
+
+#[test]
 fn released_holds_and_their_steps_survive_a_snapshot_and_a_restart_of_all_nodes() {
     let mut cluster = Cluster::start(3);
     let fence = acquire(&cluster, "--ttl 1h");
@@ -244,7 +254,10 @@ fn a_release_waits_for_the_processes_of_a_killed_step() {
 
     let releases = [waiting_release(&cluster), waiting_release(&cluster)];
     job.go_on();
-    assert_eq!(releases.map(|mut release| release.exit_code()), [Some(0); 2]);
+    for mut release in releases {
+        must_contain(&release.prints(), &[&format!("\"fence\":{fence}"), "\"steps\":0"]);
+        assert_eq!(release.exit_code(), Some(0));
+    }
     words(&cluster.apis(), "get L").must_exit(1);
 }
 

@@ -128,7 +128,9 @@ impl CallError {
     }
 
     /// Whether no node has answered, so that the same call may succeed later.
-    pub(crate) fn is_unanswered(&self) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_unanswered(&self) -> bool {
         match self {
             Self::Unreachable { .. }
             | Self::NoQuorum { .. }
