@@ -258,9 +258,15 @@ pub(crate) async fn ask(world: &World, number: usize, change: MemberChange) -> b
 pub(crate) async fn try_to_finish_upgrade(world: &World, number: usize) -> bool {
     let done = world.call(number, PATIENCE_MS, |replica| async move { replica.finish_upgrade().await }).await;
     say(&format!("finishes the upgrade at m{number}: {done:?}"));
-    let is_done = matches!(done, Ok(Ok(_)));
-    if is_done && world.judge.lock().table().level() < Level::NEWEST {
-        fail(Rule::Linearizable, None, format!("m{number} says that the upgrade is finished, and no entry does"));
+    let Ok(Ok(answer)) = done else { return false };
+    let level = Level(answer.level);
+    if level > world.judge.lock().table().level() {
+        fail(
+            Rule::Linearizable,
+            None,
+            format!("m{number} says that the cluster is at level {level}, and no entry does"),
+        );
     }
-    is_done
+    // A node whose table is still below the floor stops there.
+    level == Level::NEWEST
 }

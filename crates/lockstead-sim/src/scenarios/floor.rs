@@ -122,6 +122,10 @@ fn finishing_names_a_member_that_is_down_and_marks_nobody_until_it_is_back() {
         while finish().await.is_err() {
             sleep_ms(200).await;
         }
+        until_raised(&stage, &[1, 2, 3]).await;
+
+        // From below the floor, it takes a second call to reach the newest level.
+        finish().await.unwrap();
         until_at(&stage, Level::NEWEST, &[1, 2, 3]).await;
     });
 }
