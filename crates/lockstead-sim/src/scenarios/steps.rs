@@ -5,10 +5,11 @@ use std::time::Duration;
 use futures::future::join;
 use lockstead_api::MemberChange;
 use lockstead_core::steps::STEPS_MAX;
-use lockstead_core::{Limited, StepChange, StepId, StepReport};
+use lockstead_core::{Caller, Limited, StepChange, StepId, StepReport};
 use lockstead_raft::{JoinAs, sim};
 
 use super::*;
+use crate::report::Rule;
 use crate::workload::{Kind, ttl};
 use crate::world::Start;
 
@@ -146,6 +147,25 @@ fn a_hold_refuses_a_step_over_its_limit_until_another_has_ended() {
         stage.step(at, &held, StepChange::End(first)).await;
         assert!(matches!(stage.step(at, &held, further).await, Outcome::Renewed(_)));
     });
+}
+
+/// In a seed, a client that counts on its step finds this bug first. Here the step's client never reads its reply.
+#[test]
+fn the_log_alone_shows_a_release_that_ignores_steps() {
+    let broken_rule = |bug| {
+        let report = crate::play(1, bug, Plan::plain(3), Dice::new(1), async |world| {
+            operator::found(&world).await;
+            let stage = Stage { client: Client::new(world.clone(), Rc::default()), world };
+            stage.until_all_ready(10_000).await;
+            let held = stage.take_as_owner("a", LONG_TTL_MS).await;
+            let begin = stage.client.step_op(&held.wish, StepChange::Begin(stage.client.new_step_id(), None));
+            stage.client.ask(Some(held.wish.serial), &Caller::Trusted, begin).await;
+            release_by_fence(&stage, stage.leader(), &held).await;
+        });
+        report.violation.map(|violation| violation.rule)
+    };
+    assert_eq!(broken_rule(""), None);
+    assert_eq!(broken_rule("release-ignores-steps"), Some(Rule::Steps));
 }
 
 /// Few seeds have both an upgrade and many pipelines, so this run has them by its plan.
