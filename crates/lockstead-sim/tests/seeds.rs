@@ -58,7 +58,7 @@ fn the_same_seed_gives_the_same_trace_beside_other_runs_and_in_another_process()
 fn a_failure_is_short_and_names_the_command_that_replays_it() {
     let (code, printed) = simulator(&["--seed", "1", "--seeds", "60", "--jobs", "1", "--bug", "half-of-set"]);
     assert_eq!(code, Some(1), "{printed}");
-    assert!(printed.lines().count() < 90, "{printed}");
+    assert!(printed.lines().take_while(|line| !line.starts_with("Replay it")).count() < 50, "{printed}");
     let violation = printed.lines().find(|line| line.contains("VIOLATION")).unwrap();
     let replay = printed
         .lines()
