@@ -1,5 +1,7 @@
 //! `--newest`: an outdated build leaves the queue.
 
+use serde_json::json;
+
 use crate::cli::job_end::Line;
 use crate::cli::terms::{must_contain, words};
 use crate::harness::cluster::Cluster;
@@ -66,10 +68,11 @@ fn an_outdated_build_leaves_alone_an_earlier_hold_of_its_owner() {
     let cluster = Cluster::start(1);
     let apis = cluster.apis();
     words(&apis, "acquire L --owner host --newest 105 --ttl 1h").must_exit(0);
-    let mut outdated = start(&cluster, "acquire L --owner host --newest 106 --print token --wait 5m");
-    cluster.wait_until_waiting(1);
+    let outdated = ["106", "105 --also M"]
+        .map(|terms| start(&cluster, &format!("acquire L --owner host --newest {terms} --print token --wait 5m")));
+    cluster.wait_until_waiting(2);
     let _newest = start(&cluster, "exec L --newest 107 --wait 5m true");
-    assert_eq!(outdated.exit_code(), Some(79));
+    assert_eq!(outdated.map(|mut line| line.exit_code()), [Some(79); 2]);
     words(&apis, "renew L --owner host").must_exit(0);
 }
 
@@ -79,6 +82,12 @@ fn a_build_that_has_lost_its_lock_fails_even_if_a_newer_one_has_followed() {
     let apis = cluster.apis();
     words(&apis, "acquire L --owner run --newest 105 --ttl 2s").must_exit(0);
     words(&apis, "exec L --newest 106 --wait 1m true").must_exit(0);
+    // More holds than the first page of the history has.
+    for _ in 0..120 {
+        let granted = cluster.api(1).post("/v1/locks/acquire", &json!({"name": "L"})).unwrap();
+        let release = json!({"name": "L", "token": granted.body["token"]});
+        cluster.api(1).post("/v1/locks/release", &release).unwrap().must_be_ok();
+    }
     must_contain(&words(&apis, "exec L --owner run --newest 105 true").must_exit(76).stderr, &["had expired"]);
 }
 

@@ -172,13 +172,19 @@ fn a_second_acquire_of_an_owner_is_refused_and_renews_nothing() {
 }
 
 #[test]
-fn an_acquire_of_an_owner_waits_through_an_outage() {
+fn the_acquire_and_the_release_of_an_owner_wait_through_an_outage_but_not_for_a_wrong_url() {
     let mut cluster = Cluster::start(1);
+    acquire(&cluster, "--ttl 1h");
+    let wrong_url =
+        format!("lockstead acquire L --owner next --wait 1h --endpoints https://{}", cluster.api(1).address);
+    assert_eq!(start(&cluster, &wrong_url).exit_code(), Some(69));
+
     cluster.kill_all();
-    let mut patient = start(&cluster, "lockstead acquire L --owner run --timeout 500ms --wait 5m");
+    let patient = ["acquire L --owner next", "release L --owner run"]
+        .map(|line| start(&cluster, &format!("lockstead {line} --timeout 500ms --wait 5m")));
     words(&cluster.apis(), "acquire L --owner other --timeout 500ms --wait 3s").must_exit(69);
     cluster.start_all();
-    assert_eq!(patient.exit_code(), Some(0));
+    assert_eq!(patient.map(|mut line| line.exit_code()), [Some(0); 2]);
 }
 
 #[test]
@@ -259,6 +265,17 @@ fn a_release_waits_for_the_processes_of_a_killed_step() {
         assert_eq!(release.exit_code(), Some(0));
     }
     words(&cluster.apis(), "get L").must_exit(1);
+}
+
+#[test]
+fn a_waiting_release_says_that_the_hold_was_broken() {
+    let cluster = Cluster::start(1);
+    let fence = acquire(&cluster, "--ttl 1h");
+    let _job = step(&cluster, &fence, "", "read a");
+    let mut waiting = waiting_release(&cluster);
+    words(&cluster.apis(), &format!("break L --fence {fence} --reason stuck --holder-is-dead")).must_exit(0);
+    assert_eq!(waiting.exit_code(), Some(0));
+    must_contain(&waiting.rest_of_stderr(), &["its steps did not end", "was broken: stuck"]);
 }
 
 #[test]

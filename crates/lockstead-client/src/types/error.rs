@@ -128,9 +128,7 @@ impl CallError {
     }
 
     /// Whether no node has answered, so that the same call may succeed later.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_unanswered(&self) -> bool {
+    pub(crate) fn is_unanswered(&self) -> bool {
         match self {
             Self::Unreachable { .. }
             | Self::NoQuorum { .. }
