@@ -46,6 +46,7 @@ fn need_of(route: &str) -> Option<(&str, &str)> {
         | "POST /v1/locks/renew"
         | "POST /v1/locks/release"
         | "POST /v1/locks/cancel"
+        | "POST /v1/locks/step"
         | "POST /v1/jobs/declare" => Some(("acquire", LOCK)),
         "POST /v1/admin/locks/break"
         | "POST /v1/admin/jobs/reset"
@@ -112,6 +113,7 @@ fn requests(door: &Door) -> Vec<(String, String, Option<Vec<u8>>)> {
             // Nothing may wait, for the lock or for a node that isn't there.
             let body = match path.as_str() {
                 "/v1/locks/acquire" => json!({"name": LOCK}),
+                "/v1/locks/step" => json!({"name": LOCK, "owner": "run", "release": 1}),
                 path if path.starts_with("/v1/admin/members") => json!({"wrong": 1}),
                 _ => said["requestBody"]["content"]["application/json"]["example"].clone(),
             };
