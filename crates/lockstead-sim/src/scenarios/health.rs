@@ -1,9 +1,13 @@
 //! Nodes that still answer heartbeats, but can't do their work.
 
+use lockstead_api::MemberChange;
+use lockstead_raft::JoinAs;
+
 use super::*;
 use crate::faults::links;
 use crate::script::{GRANT_MS, patience_ms};
 use crate::workload::{LARGE_LABELS, padded};
+use crate::world::Start;
 
 /// Waits until a node shows only this member as not healthy, and no room for a failure. Returns the message.
 async fn until_unhealthy(stage: &Stage, at: usize, member: usize, reason: &str) -> String {
@@ -54,6 +58,31 @@ fn a_leader_that_stops_committing_just_after_a_stall_of_all_disks_gives_way_with
         large.acquire = padded(large.acquire, LARGE_LABELS);
         assert!(stage.ask(Call::to(old, 1_000), &large).await.is_err());
         stage.take_through(&others, "d", LONG_TTL_MS, GRANT_MS + patience_ms(&stage.world)).await;
+    });
+}
+
+#[test]
+fn a_leader_that_cannot_commit_gives_way_although_a_needed_voter_does_not_know_the_newest_one() {
+    play(Plan::plain(3), async |stage| {
+        let (old, [late, other]) = stage.leader_and_followers();
+        let ask_large = async |name| {
+            let mut large = stage.wish(name, LONG_TTL_MS, 0);
+            large.acquire = padded(large.acquire, LARGE_LABELS);
+            stage.ask(Call::to(old, 1_000), &large).await
+        };
+        let down = stage.kill(&[late]);
+        assert!(is_granted(&ask_large("missed").await));
+        operator::install(&stage.world, 4, Start::Join(JoinAs::Learner));
+        stage.insist_on(old, MemberChange::Promote { id: 4 }).await;
+        stage.until("the new node votes", 20_000, || stage.is_voter(4)).await;
+        stage.take(old, "a", LONG_TTL_MS).await;
+
+        let others = [late, other, 4];
+        let _narrow =
+            stage.damage(|damage, world| damage.change(world, links(&[old], &others), |link| &mut link.narrows, 1));
+        stage.heal(down);
+        assert!(ask_large("stuck").await.is_err());
+        stage.take_through(&others, "b", LONG_TTL_MS, 2 * GRANT_MS).await;
     });
 }
 
