@@ -49,7 +49,12 @@ final class Answer
         'last_success' => '?run',
     ];
     private const LOCK = ['name' => 'string', 'holders' => 'holders'];
-    private const HELD = [...self::LOCK, 'holder_count' => 'int', 'permits_taken' => 'int'];
+    private const HELD = [
+        'name' => 'string',
+        'holders' => 'holders',
+        'holder_count' => 'int',
+        'permits_taken' => 'int',
+    ];
     private const HOLDER = ['fence' => 'int', 'expires_in_ms' => 'int', 'owner' => '?string', 'metadata' => '?array'];
     private const RUN = ['fence' => 'int', 'started_at' => 'string', 'host' => '?string'];
     /** No gateway makes these up, and some strip the headers of errors. */
@@ -110,7 +115,8 @@ final class Answer
     /** @throws LocksteadException if this is a refusal */
     public function orThrow(bool $isOfPool = false): self
     {
-        if ($this->code === null) {
+        $code = $this->code;
+        if ($code === null) {
             return $this;
         }
         $message = Text::printable($this->string('message'));
@@ -120,7 +126,7 @@ final class Answer
             $this->isHeld() =>
                 new HeldException(
                     $message,
-                    $this->code,
+                    $code,
                     $holders,
                     $this->string('name'),
                     $this->int('holder_count'),
@@ -130,8 +136,8 @@ final class Answer
                     $isOfPool,
                     $this->pauseReason(),
                 ),
-            $this->code === 'not_holder' => new NotHolderException($message, $this->code),
-            default => new RefusedException($message, $this->code ?? ''),
+            $code === 'not_holder' => new NotHolderException($message, $code),
+            default => new RefusedException($message, $code),
         };
     }
 
