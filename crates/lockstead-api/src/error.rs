@@ -117,6 +117,8 @@ error_codes! {
     Done = "done", 409;
     /// The lock is not held with this token, owner or fence: it has expired, or was released. Somebody else may have it.
     NotHolder = "not_holder", 409;
+    /// The hold was acquired again with `new_use`, and is not released. To release it, repeat the request with this error's `use_number`.
+    OtherUse = "other_use", 409;
     /// This `request_id` was cancelled. Use a new one.
     Cancelled = "cancelled", 409;
     /// An earlier grant had a higher `sequence`, or a reset sent an outdated `fence`. See the error's `sequence`.
@@ -259,6 +261,9 @@ pub struct ErrorDetail {
     /// `held` and `already_done`, with a `schedule`: signs that it or its zone is not what you meant.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// `other_use`: the number that a release must name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub use_number: Option<u64>,
     /// `not_holder`: the hold as the history has it, if the node still knows how it ended.
     #[serde(default, deserialize_with = "if_readable", skip_serializing_if = "Option::is_none")]
     pub ended: Option<Box<PastHold>>,

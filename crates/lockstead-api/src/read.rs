@@ -109,6 +109,9 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
             ErrorBody::field(ErrorCode::InvalidField, "continued", "true only with a request_id")
         }
         "ttl_ms without a step" => ErrorBody::field(ErrorCode::InvalidTtl, "ttl_ms", "given only with begin or renew"),
+        "use_number without a release" => {
+            ErrorBody::field(ErrorCode::InvalidField, "use_number", "given only with release")
+        }
         "several changes of steps" => {
             ErrorBody::new(ErrorCode::InvalidField, "give at most one of begin, renew, end and release")
         }
@@ -170,10 +173,10 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "fence" | "except_fence" | "release" => {
             (ErrorCode::InvalidField, format!("an integer from 1 to {}", FENCE_MAX.0))
         }
-        "sequence" => (ErrorCode::InvalidField, format!("an integer from 0 to {}", FENCE_MAX.0)),
+        "sequence" | "use_number" => (ErrorCode::InvalidField, format!("an integer from 0 to {}", FENCE_MAX.0)),
         "for_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {PAUSE_MS_MAX} (milliseconds)")),
         "reason" => (ErrorCode::InvalidField, BreakReason::ALLOWED.to_owned()),
-        "holder_is_dead" | "done" | "unless_done" | "continued" => {
+        "holder_is_dead" | "done" | "unless_done" | "continued" | "new_use" => {
             (ErrorCode::InvalidField, "true or false".to_owned())
         }
         "key" => {

@@ -244,6 +244,7 @@ fn a_full_acquire_is_read_field_by_field() {
         mode: Mode::Exclusive,
         due: None,
         continued: false,
+        new_use: false,
         sequence: None,
         holds: None,
     };

@@ -5,7 +5,7 @@ use lockstead_core::{Fence, LockKey, OwnerName, StepChange, StepId, StepReport, 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::locks::{Secret, lock, owner};
+use crate::locks::{Secret, at_most, lock, owner};
 
 /// Changes an owner's hold. Give at most one of `begin`, `renew`, `end` and `release`. Without any, the call only reports the
 /// hold.
@@ -36,6 +36,10 @@ pub struct StepBody {
     /// Release the hold, if it has this fencing token.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<u64>,
+    /// With `release`, after 409 `other_use`: the `use_number` of that error. The default is 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = FENCE_MAX.0))]
+    pub use_number: Option<u64>,
 }
 
 impl StepBody {
@@ -49,7 +53,9 @@ impl StepBody {
             StepChange::Begin(id, ttl) => Self { begin: Some(id.0.into()), ttl_ms: in_ms(ttl), ..body },
             StepChange::Renew(id, ttl) => Self { renew: Some(id.0.into()), ttl_ms: in_ms(ttl), ..body },
             StepChange::End(id) => Self { end: Some(id.0.into()), ..body },
-            StepChange::Release(fence) => Self { release: Some(fence.0), ..body },
+            StepChange::Release(fence, number) => {
+                Self { release: Some(fence.0), use_number: (number > 0).then_some(number), ..body }
+            }
         }
     }
 
@@ -61,12 +67,18 @@ impl StepBody {
         let id = |text: Secret, field| Token::parse(text.as_str()).map(StepId).ok_or(field);
         let ttl = self.ttl_ms.map(|ttl_ms| Ttl::from_request(Some(ttl_ms), ttl_ms_max)).transpose();
         let ttl = ttl.map_err(|_| "ttl_ms")?;
+        if self.use_number.is_some() && self.release.is_none() {
+            return Err("use_number without a release");
+        }
+        let use_number = at_most(FENCE_MAX.0, self.use_number).ok_or("use_number")?;
         let change = match (self.begin, self.renew, self.end, self.release) {
             (Some(begin), None, None, None) => StepChange::Begin(id(begin, "begin")?, ttl),
             (None, Some(renew), None, None) => StepChange::Renew(id(renew, "renew")?, ttl),
             (None, None, ..) if ttl.is_some() => return Err("ttl_ms without a step"),
             (None, None, Some(end), None) => StepChange::End(id(end, "end")?),
-            (None, None, None, Some(fence)) if (1..=FENCE_MAX.0).contains(&fence) => StepChange::Release(Fence(fence)),
+            (None, None, None, Some(fence)) if (1..=FENCE_MAX.0).contains(&fence) => {
+                StepChange::Release(Fence(fence), use_number)
+            }
             (None, None, None, Some(_)) => return Err("release"),
             (None, None, None, None) => StepChange::Find,
             _ => return Err("several changes of steps"),
@@ -129,7 +141,8 @@ mod tests {
     #[test]
     fn what_a_client_writes_is_what_the_server_reads() {
         let (begin, renew) = (StepChange::Begin(ID, Some(Ttl::DEFAULT)), StepChange::Renew(ID, None));
-        for change in [StepChange::Find, begin, renew, StepChange::End(ID), StepChange::Release(Fence(7))] {
+        let releases = [0, 3].map(|use_number| StepChange::Release(Fence(7), use_number));
+        for change in [StepChange::Find, begin, renew, StepChange::End(ID)].into_iter().chain(releases) {
             let body = StepBody::new("a", "o", change);
             assert_eq!(read(&serde_json::to_string(&body).unwrap()), Ok(change));
             assert!(!format!("{body:?}{change:?}").contains("abab"));
@@ -144,6 +157,8 @@ mod tests {
             (r#""renew":"ab""#.to_owned(), "renew must be a step ID"),
             (r#""end":"""#.to_owned(), "end must be a step ID"),
             (r#""release":0"#.to_owned(), "release must be an integer from 1"),
+            (r#""release":7,"use_number":-1"#.to_owned(), "use_number must be an integer from 0"),
+            (format!(r#""end":"{id}","use_number":1"#), "use_number must be given only with release"),
             (format!(r#""begin":"{id}","ttl_ms":60001"#), "ttl_ms must be an integer from"),
             (format!(r#""end":"{id}","ttl_ms":500"#), "ttl_ms must be given only with begin or renew"),
             (format!(r#""end":"{id}","release":7"#), "at most one of begin, renew, end and release"),

@@ -280,6 +280,7 @@ pub(super) fn acquire(name: &str) -> AcquireBuilder {
         mode: Mode::Exclusive,
         due: None,
         continued: false,
+        new_use: false,
         sequence: None,
         holds: None,
     })
@@ -309,7 +310,7 @@ impl AcquireBuilder {
 }
 
 pub(super) fn release(name: &str, token: Token) -> Op {
-    Op::Release(Release { lock: lock(name), token: Some(token), result: None })
+    Op::Release(Release { lock: lock(name), token: Some(token), result: None, use_number: 0 })
 }
 
 pub(super) fn renew(name: &str, token: Token, ttl_ms: i64) -> Op {

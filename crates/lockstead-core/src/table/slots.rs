@@ -127,13 +127,14 @@ mod tests {
             done: false,
             waited_ms: 0,
             steps: None,
+            use_number: 0,
         }
     }
 
     #[test]
     fn a_lock_with_one_hold_takes_no_memory_of_its_own_but_its_place() {
         assert_eq!(size_of::<Option<Holders>>(), size_of::<Hold>() + size_of::<u64>());
-        assert!(size_of::<Hold>() <= 160, "{} bytes for each hold", size_of::<Hold>());
+        assert!(size_of::<Hold>() <= 168, "{} bytes for each hold", size_of::<Hold>());
     }
 
     #[test]

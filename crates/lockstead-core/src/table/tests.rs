@@ -29,6 +29,7 @@ fn hold(name: &str, fence: u64, deadline: u64) -> Hold {
         done: false,
         waited_ms: 0,
         steps: None,
+        use_number: 0,
         extent: Extent::default(),
     }
 }

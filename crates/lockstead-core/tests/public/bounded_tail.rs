@@ -116,6 +116,7 @@ impl Log {
                 mode: Mode::Exclusive,
                 due: None,
                 continued: false,
+                new_use: false,
                 sequence: None,
                 holds: None,
             })
@@ -129,14 +130,14 @@ impl Log {
             }
             Ask::Release(number) => {
                 let lock = kept(number);
-                Op::Release(Release { token: token(&lock), lock, result: None })
+                Op::Release(Release { token: token(&lock), lock, result: None, use_number: 0 })
             }
             Ask::Cycle => {
                 let lock = key(&format!("cycle-{}", self.asked));
                 self.submit(acquire(lock.clone()));
                 self.write();
                 let token = self.table.holds(&lock).first().map(|hold| hold.token);
-                Op::Release(Release { lock, token, result: None })
+                Op::Release(Release { lock, token, result: None, use_number: 0 })
             }
         };
         self.submit(op);

@@ -34,6 +34,7 @@ fn hold() -> Hold {
         done: false,
         waited_ms: 0,
         steps: None,
+        use_number: 0,
         extent: Extent::default(),
     }
 }
@@ -264,9 +265,25 @@ fn the_steps_of_a_hold_lie_in_these_bytes() {
 }
 
 #[test]
-fn only_a_hold_with_steps_needs_level_6() {
+fn the_use_number_of_a_hold_lies_in_these_bytes() {
+    for (waited_ms, extras) in [(0, "01 02 07"), (300, "02 00 fb2c01 02 07")] {
+        let hold = Hold { waited_ms, use_number: 7, ..hold() };
+        let stored = HOLD.replace("00 01 fb3075", &format!("00 03 01 00 {extras} fb3075"));
+        let records = vec![Record::Hold(hold.clone()), Record::Restate(Live::Hold(hold))];
+        let batch = Batch { term: 3, time: LeaseTime(0x0102), records };
+        let bytes = unhex(&format!("06 {} 00 {stored} 02 00 {stored}", &HEADER[2..]));
+        assert_eq!(hex(&batch.encode()), hex(&bytes));
+        assert_eq!(Batch::decode(&bytes), Ok(batch));
+    }
+}
+
+#[test]
+fn only_a_hold_with_steps_or_a_use_number_needs_level_6() {
+    let used = Hold { use_number: 1, ..hold() };
     let waited = Hold { waited_ms: 300, ..hold() };
-    for (hold, level) in [(hold_with_steps(two_steps()), Level::SIX), (waited, Level::FIVE), (hold(), Level::FIVE)] {
+    for (hold, level) in
+        [(hold_with_steps(two_steps()), Level::SIX), (used, Level::SIX), (waited, Level::FIVE), (hold(), Level::FIVE)]
+    {
         assert_eq!(Record::Hold(hold.clone()).level(), level);
         assert_eq!(Record::Restate(Live::Hold(hold)).level(), level);
     }

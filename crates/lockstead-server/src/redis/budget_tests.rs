@@ -135,6 +135,7 @@ impl CountingNode {
             done: false,
             waited_ms: 0,
             steps: None,
+            use_number: 0,
         };
         let (mut table, records) = (Table::default(), (1..).zip(keys).map(hold).map(Record::Hold).collect());
         table.apply(1, 1, Batch { term: 1, time: LeaseTime(0), records });

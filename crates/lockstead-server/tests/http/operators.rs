@@ -33,6 +33,7 @@ fn hold(name: &str, fence: u64, cooldown: Option<Cooldown>) -> Record {
         done: false,
         waited_ms: 0,
         steps: None,
+        use_number: 0,
         extent: Extent::default(),
     })
 }

@@ -155,7 +155,7 @@ impl Judge {
                     self.claims.give_up_steps(breaking.fence);
                 }
             }
-            (Op::Step(_, _, StepChange::Release(fence)), _) => drop(self.asked.releases_by_fence.insert(*fence)),
+            (Op::Step(_, _, StepChange::Release(fence, _)), _) => drop(self.asked.releases_by_fence.insert(*fence)),
             (Op::Step(_, _, StepChange::End(id)), _) => self.claims.give_up_step(*id),
             (Op::Swap(swap), _) => {
                 for step in &swap.steps {

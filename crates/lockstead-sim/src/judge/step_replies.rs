@@ -67,7 +67,7 @@ impl Judge {
             }
             StepChange::Begin(id, _) | StepChange::Renew(id, _) => !self.claims.has_run(hold.fence, id, visit),
             StepChange::End(id) => !has_step(hold, id),
-            StepChange::Release(fence) => fence != hold.fence,
+            StepChange::Release(fence, _) => fence != hold.fence,
         }
     }
 
@@ -83,7 +83,7 @@ impl Judge {
             }
             StepChange::End(id) if has_step(hold, id) => hold.is_released() && has_ended,
             StepChange::End(_) => is_shown,
-            StepChange::Release(fence) => fence == hold.fence && (has_ended || is_shown && report.is_released),
+            StepChange::Release(fence, _) => fence == hold.fence && (has_ended || is_shown && report.is_released),
             StepChange::Begin(..) | StepChange::Renew(..) => false,
         }
     }

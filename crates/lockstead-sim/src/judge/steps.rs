@@ -70,7 +70,7 @@ impl Steps {
                 self.pipelines.insert(serial);
             }
             StepChange::End(id) => drop(self.ends_sent.insert(key_of(id))),
-            StepChange::Find | StepChange::Renew(..) | StepChange::Release(_) => {}
+            StepChange::Find | StepChange::Renew(..) | StepChange::Release(..) => {}
         }
     }
 

@@ -136,7 +136,7 @@ fn at_the_floor_every_node_refuses_what_needs_level_6_until_the_upgrade_is_finis
         let (held, numbered) = (stage.take_as_owner("a", LONG_TTL_MS).await, numbered_wish(&stage, "b"));
         let (id, before) = (stage.client.new_step_id(), stage.committed_hold("a"));
         let begin = StepChange::Begin(id, None);
-        let release = StepChange::Release(held.grant.fence);
+        let release = StepChange::Release(held.grant.fence, 0);
         for at in 1..=3 {
             for change in [StepChange::Find, begin, StepChange::Renew(id, None), release] {
                 assert_eq!(stage.step(at, &held, change).await, Outcome::NeedsUpgrade);

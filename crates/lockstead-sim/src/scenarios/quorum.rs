@@ -10,7 +10,7 @@ use crate::workload::lock;
 async fn check_nothing_is_decided(stage: &Stage, at: usize, held: &Held) {
     let (call, began) = (Call { patience_ms: 60_000, ..Call::to(at, 2_000) }, now());
     let acquire = async |wait_ms| stage.ask(call, &stage.wish("free", 1_000, wait_ms)).await.ok();
-    let release = Op::Release(Release { lock: lock("a"), token: None, result: None });
+    let release = Op::Release(Release { lock: lock("a"), token: None, result: None, use_number: 0 });
     let others = futures::future::join(stage.get(call, "a"), stage.client.send(call, None, &Caller::Trusted, release));
     let (tried, waited, renewed, (got, released)) =
         join4(acquire(0), acquire(1_000), stage.try_renew(call, held), others).await;

@@ -30,7 +30,7 @@ async fn begin(stage: &Stage, held: &Held, ttl_ms: u64) -> StepId {
 
 async fn release_by_fence(stage: &Stage, at: usize, held: &Held) -> Outcome {
     stage.world.judge.lock().give_up(held.wish.serial);
-    stage.step(at, held, StepChange::Release(held.grant.fence)).await
+    stage.step(at, held, StepChange::Release(held.grant.fence, 0)).await
 }
 
 /// Two holds have two steps each, and one of them is released. After `upset`, the node that it returns must know all that.

@@ -234,7 +234,7 @@ fn asked(op: &Op) -> String {
         Op::Step(_, _, StepChange::Begin(id, ttl)) => format!("begin {} under {names}, {ttl:?}", short_step(*id)),
         Op::Step(_, _, StepChange::Renew(id, ttl)) => format!("renew {} under {names}, {ttl:?}", short_step(*id)),
         Op::Step(_, _, StepChange::End(id)) => format!("end {} under {names}", short_step(*id)),
-        Op::Step(_, _, StepChange::Release(fence)) => format!("release {} of {names}", short(*fence)),
+        Op::Step(_, _, StepChange::Release(fence, _)) => format!("release {} of {names}", short(*fence)),
         Op::Release(release) => format!("release {names}, result: {:?}", release.result),
         Op::Get(_) | Op::GiveBack(_) => format!("get {names}"),
         Op::Break(breaking) => format!("break {}, holder is dead: {}", short(breaking.fence), breaking.holder_is_dead),

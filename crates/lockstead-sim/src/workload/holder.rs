@@ -221,7 +221,8 @@ impl Client {
         grant: &Grant,
         result: Option<RunResult>,
     ) -> Result<Outcome, Undecided> {
-        let op = Op::Release(Release { lock: wish.acquire.lock.clone(), token: Some(grant.token), result });
+        let op =
+            Op::Release(Release { lock: wish.acquire.lock.clone(), token: Some(grant.token), result, use_number: 0 });
         self.world.judge.lock().give_up(wish.serial);
         let outcome = self.send(call, Some(wish.serial), &wish.by, op).await?.outcome;
         if matches!(outcome, Outcome::Released | Outcome::NotHolder) {

@@ -158,9 +158,14 @@ impl Client {
     /// A release by fence or by token.
     fn any_release(&self, wish: &Wish, grant: &Grant) -> Op {
         if self.dice.percent(60) {
-            self.step_op(wish, StepChange::Release(grant.fence))
+            self.step_op(wish, StepChange::Release(grant.fence, 0))
         } else {
-            Op::Release(Release { lock: wish.acquire.lock.clone(), token: Some(grant.token), result: None })
+            Op::Release(Release {
+                lock: wish.acquire.lock.clone(),
+                token: Some(grant.token),
+                result: None,
+                use_number: 0,
+            })
         }
     }
 

@@ -55,6 +55,7 @@ pub(crate) fn plain_acquire(lock: LockKey, ttl_ms: u64) -> Acquire {
         extent: Extent::default(),
         due: None,
         continued: false,
+        new_use: false,
         sequence: None,
         holds: None,
     }

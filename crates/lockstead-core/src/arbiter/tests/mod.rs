@@ -37,6 +37,7 @@ mod script_steps_rounds;
 mod script_swap;
 mod script_take_back;
 mod script_terms;
+mod script_uses;
 mod script_work;
 mod seed;
 mod show;
@@ -69,15 +70,15 @@ const WALL_START_MS: u64 = 1_700_000_000_000;
 ///
 /// - `limits locks=N held_bytes=N bytes=N sweep=N jobs=N`, `hold-off MS` before anything else
 /// - `time MS [late=MS]`: sets lease time and the node's clock, and how much later it may turn out to have been
-/// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= seq= unless-done continued]`, owner `-` for none; `LOCK` may
+/// - `N acquire OWNER LOCK [ttl= wait= rid= queued= delay= ends= label= seq= unless-done continued new-use]`, owner `-` for none; `LOCK` may
 ///   be several, as in `K+L`, or a pool, as in `L|K`; with `shared`, or `of=LIMIT [permits=]`; with `period=SECOND [zone= agreeing= cron= at=MS]`;
 ///   with `labels=KEY:VALUE,…`, whose values are printed in the order of their keys
 /// - `N release … result=done|failed|EXIT_CODE`, `N job LOCK #FENCE reset|forget`, `N pause LOCK`, `N resume LOCK`,
 ///   `N declare - LOCK period=SECOND [zone= agreeing= hourly overdue=]`
-/// - `N release LOCK #FENCE`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
+/// - `N release LOCK #FENCE [use=]`, `N renew LOCK #FENCE|OWNER [ttl= done]`, `N get LOCK`, `N giveback LOCK #FENCE [term=]`;
 ///   `#bad` for what is no token; `N break LOCK #FENCE [dead]`
 /// - `N note LOCK pause [for= why=]`, `N note LOCK resume`, `N note LOCK reset #FENCE`
-/// - `N step LOCK OWNER find`, `… begin|renew ID [ttl=]`, `… end ID`, `… release #FENCE`; a hold is printed with its steps,
+/// - `N step LOCK OWNER find`, `… begin|renew ID [ttl=]`, `… end ID`, `… release #FENCE [use=]`; a hold is printed with its steps,
 ///   as in `[ID@DEADLINE …]`
 /// - `N cancel LOCK rid=ID [except=FENCE]`
 /// - `N key NAME new SECRET SCOPE [locks=]`, `N key NAME rotate SECRET [overlap=]`, `N key NAME revoke`
@@ -216,7 +217,7 @@ fn step_change(words: &[&str]) -> StepChange {
         "begin" => StepChange::Begin(step_id(words[1]), asked_ttl),
         "renew" => StepChange::Renew(step_id(words[1]), asked_ttl),
         "end" => StepChange::End(step_id(words[1])),
-        "release" => StepChange::Release(Fence(words[1][1..].parse().unwrap())),
+        "release" => StepChange::Release(Fence(words[1][1..].parse().unwrap()), number(words, "use", 0)),
         other => panic!("unknown change {other}"),
     }
 }
@@ -278,6 +279,7 @@ fn acquire(words: &[&str]) -> Acquire {
         metadata: labels(words),
         unless_done: words.contains(&"unless-done"),
         continued: words.contains(&"continued"),
+        new_use: words.contains(&"new-use"),
         sequence: option(words, "seq").map(|number| number.parse().unwrap()),
         holds: option(words, "has").map(|list| crate::insight::CallerHolds::parse(list.as_bytes()).into()),
         mode: share.mode(),
@@ -405,6 +407,7 @@ impl Script {
                     "failed" => RunResult::Failed,
                     code => RunResult::FailedAs(Failure::Exit(code.parse().unwrap())),
                 }),
+                use_number: number(words, "use", 0),
             }),
             "declare" => {
                 let overdue_after_ms = option(words, "overdue").map(|ms| ms.parse().unwrap());

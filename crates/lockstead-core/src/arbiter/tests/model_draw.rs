@@ -162,6 +162,24 @@ pub(super) fn build_ask() -> impl Strategy<Value = Ask> {
     ]
 }
 
+/// Acquires that join holds by owner or request id, mostly as new uses, and releases with right and wrong numbers.
+pub(super) fn use_ask() -> impl Strategy<Value = Ask> {
+    let acquire = prop_oneof![4 => pipeline_ask(), 2 => cancel_ask(), 1 => job_ask()];
+    let acquire = (acquire, select(&["new-use", "new-use", "new-use", ""][..])).prop_map(|(ask, word)| match ask {
+        Ask::Acquire(line) if line.starts_with("acquire") => Ask::Acquire(format!("{line} {word}")),
+        other => other,
+    });
+    let by_fence = (any::<Index>(), any::<Index>(), 0..3)
+        .prop_map(|(hold, step, number)| Ask::OnOwned(hold, step, format!("release #FENCE use={number}")));
+    let again = select(&["A K", "B L", "- M rid=R", "- K|L rid=R", "- L period=3 rid=R"][..]);
+    prop_oneof![
+        8 => acquire,
+        6 => again.prop_map(|line| Ask::Acquire(format!("acquire {line} new-use"))),
+        3 => on_hold("release", &["", "use=1", "use=1 result=done", "use=2", "use=3"]),
+        1 => by_fence,
+    ]
+}
+
 /// A request about steps. Most are for a hold that exists. The others may find one that is granted in their round.
 fn step_ask() -> impl Strategy<Value = Ask> {
     let id = || (0..24).prop_map(|number| format!("s{number}"));

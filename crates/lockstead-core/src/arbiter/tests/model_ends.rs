@@ -30,7 +30,7 @@ impl Model {
             Op::Release(_) => hold.is_some_and(|hold| hold.fence == *fence && !hold.is_of_swap()),
             Op::Cancel(cancel) => hold.is_some_and(|hold| hold.asked.request_id.as_ref() == Some(&cancel.request_id)),
             Op::Break(_) => is_confirmed(*fence),
-            Op::Step(_, _, StepChange::Release(fence)) => is_confirmed(*fence),
+            Op::Step(_, _, StepChange::Release(fence, _)) => is_confirmed(*fence),
             Op::Swap(swap) => swap.steps.iter().any(|step| {
                 matches!(step.change, Some(Change::End | Change::Take(..)))
                     && expected_fence(step).is_some_and(is_confirmed)

@@ -36,6 +36,7 @@ pub(super) struct Holder {
     pub(super) deadline: u64,
     pub(super) is_cooldown: bool,
     pub(super) pipeline: Pipeline,
+    pub(super) use_number: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -120,12 +121,16 @@ pub(super) fn respects_all_limits(shares: &[Share]) -> bool {
 
 impl Holder {
     pub(super) fn new(fence: Fence, asked: Acquire, since: u64, deadline: u64) -> Self {
-        Self { fence, asked, since, deadline, is_cooldown: false, pipeline: Pipeline::default() }
+        Self { fence, asked, since, deadline, is_cooldown: false, pipeline: Pipeline::default(), use_number: 0 }
     }
 
     /// Whether a client can renew or release it by its token.
     pub(super) fn accepts_token(&self) -> bool {
         !(self.is_cooldown || self.is_of_swap() || self.pipeline.is_released)
+    }
+
+    fn join(&mut self, asked: &Acquire) {
+        self.use_number = (self.use_number + 1) * u64::from(asked.new_use);
     }
 
     fn extend(&mut self, now: u64, ttl: Ttl) {
@@ -373,11 +378,11 @@ impl Model {
             (waiter.position, waiter.asked) = (waiter.position.min(position), asked);
             waiter.requests.push(request);
             None
-        } else if let Some(hold) = asked.terms().locks().find_map(|lock| {
-            self.holds.iter().find(|hold| !hold.is_cooldown && takes(&hold.asked, lock) && is_retry_of(&hold.asked))
+        } else if let Some(at) = asked.terms().locks().find_map(|lock| {
+            self.holds.iter().position(|hold| !hold.is_cooldown && takes(&hold.asked, lock) && is_retry_of(&hold.asked))
         }) {
-            let Holder { fence, asked: held, .. } = hold;
-            Some(if held.sequence != asked.sequence && self.highest(&held.lock).is_some() {
+            let Holder { fence, asked: held, .. } = &self.holds[at];
+            let said = if held.sequence != asked.sequence && self.highest(&held.lock).is_some() {
                 reused
             } else if asked.terms().is_pool && held.terms() == narrowed(&asked, &held.lock).terms() && is_plain(held) {
                 Said::GrantedFromPool(*fence, held.lock.clone())
@@ -385,12 +390,17 @@ impl Model {
                 Said::Granted { fence: *fence, renewed: false }
             } else {
                 reused
-            })
+            };
+            if !matches!(said, Said::Exactly(_)) {
+                self.holds[at].join(&asked);
+            }
+            Some(said)
         } else if let Some(refusal) = self.run_refusal(&asked).or_else(|| self.sequence_refusal(&asked)) {
             Some(refusal)
         } else if let Some(at) = self.own_hold(&asked) {
             let hold = &mut self.holds[at];
             hold.extend(self.now, asked.ttl);
+            hold.join(&asked);
             hold.asked.delay_ms = hold.asked.delay_ms.max(asked.delay_ms);
             Some(Said::Granted { fence: hold.fence, renewed: true })
         } else {
@@ -431,6 +441,9 @@ impl Model {
         let is_found = |hold: &Holder| hold.fence == fence && (matches!(op, Op::Break(_)) || hold.accepts_token());
         let Some(at) = self.holds.iter().position(is_found) else { return Said::Exactly(Outcome::NotHolder) };
         match op {
+            Op::Release(release) if release.use_number != self.holds[at].use_number => {
+                Said::Exactly(Outcome::OtherUse(self.holds[at].use_number))
+            }
             Op::Release(Release { result, .. }) => {
                 if let Some(result) = result {
                     self.end_run(&self.holds[at].clone(), *result);

@@ -48,7 +48,8 @@ impl Model {
                 }
                 report(was_released, live.len())
             }
-            StepChange::Release(_) => {
+            StepChange::Release(_, number) if number != hold.use_number => Outcome::OtherUse(hold.use_number),
+            StepChange::Release(..) => {
                 self.release(at);
                 report(true, live.len())
             }
@@ -80,7 +81,7 @@ impl Model {
             StepChange::Begin(id, _) => is_running(id).unwrap_or(!is_released && !self.ended_steps.contains(&id)),
             StepChange::Renew(id, _) => is_running(id) == Some(true),
             StepChange::End(id) => is_running(id).is_some(),
-            StepChange::Release(fence) => fence == self.holds[at].fence,
+            StepChange::Release(fence, _) => fence == self.holds[at].fence,
         };
         is_accepted.then_some(at)
     }
@@ -89,7 +90,7 @@ impl Model {
     pub(super) fn may_end_by_step(&self, lock: &LockKey, owner: &OwnerName, change: StepChange) -> Vec<&Acquire> {
         let hold = self.stepped_hold(lock, owner, change).map(|at| &self.holds[at]);
         let ended = hold.filter(|hold| match change {
-            StepChange::Release(_) => true,
+            StepChange::Release(..) => true,
             StepChange::End(_) => hold.pipeline.is_released,
             _ => false,
         });

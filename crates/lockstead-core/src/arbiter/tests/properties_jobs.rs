@@ -81,7 +81,12 @@ impl JobRules {
             assert!(done < Some(run.period) && job.done_period == done, "{job:?} started after {done:?}");
             self.starting = Some(run.fence);
         } else if let Some(hold) = self.running(&job.lock, holds) {
-            let success = Release { lock: job.lock.clone(), token: Some(hold.token), result: Some(RunResult::Done) };
+            let success = Release {
+                lock: job.lock.clone(),
+                token: Some(hold.token),
+                result: Some(RunResult::Done),
+                use_number: 0,
+            };
             if self.logged.contains(&Op::Release(success)) {
                 assert!(now < hold.deadline, "an expired run succeeded");
                 assert!(done < Some(run.period), "{job:?} succeeded after {done:?}");

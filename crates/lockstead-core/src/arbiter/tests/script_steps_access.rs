@@ -112,13 +112,14 @@ fn a_step_needs_the_right_to_acquire_all_locks_of_its_hold() {
 }
 
 #[test]
-fn at_level_5_steps_and_an_owners_number_need_an_upgrade_and_change_nothing() {
+fn at_level_5_steps_uses_and_an_owners_number_need_an_upgrade_and_change_nothing() {
     let mut script = Script::new(7, Limits::default(), &Residue { level: Level::FIVE, ..Residue::default() });
     script.run("1 acquire A L");
     script.run("2 acquire - M seq=1");
     assert_eq!(script.run("go")[0], "log L#1 until 1000, note M seq=1#2, M#2 until 1000");
     let changes = ["find", "begin a", "renew a", "end a", "release #1"].map(|change| format!("step L A {change}"));
-    for line in changes.iter().map(String::as_str).chain(["acquire A L seq=1", "acquire A N seq=1 wait=900"]) {
+    let others = ["acquire A L seq=1", "acquire A N seq=1 wait=900", "acquire A L new-use", "release L #1 use=1"];
+    for line in changes.iter().map(String::as_str).chain(others) {
         script.run(&format!("3 {line}"));
         assert_eq!(script.run("go"), ["3 NeedsUpgrade"], "{line}");
     }
@@ -232,7 +233,7 @@ fn largest_hold(name_bytes: usize) -> (Script, String) {
     assert!(matches!(refusal, Outcome::LimitExceeded { what: Limited::Steps, .. }), "{refusal:?}");
 
     let asked = acquire(&line.split(' ').skip(1).collect::<Vec<_>>());
-    let op = Op::Acquire(Acquire { metadata: largest_labels(), request_id: None, ..asked });
+    let op = Op::Acquire(Acquire { metadata: largest_labels(), request_id: None, new_use: true, ..asked });
     let (arrived, ends) = (LocalTime(script.now_ms), LocalTime(u64::MAX));
     script.arbiter.submit(Request { number: RequestNumber(4), arrived, ends, by: caller("1"), op });
     settle(&mut script);
@@ -247,7 +248,7 @@ fn the_largest_hold_with_all_its_steps_stays_within_the_bytes_of_one_request() {
         let hold = script.table.all_holds().next().unwrap();
         assert_eq!(hold.metadata, largest_labels());
         assert!(name_bytes > 248 || hold.running_steps().len() == STEPS_MAX);
-        let bytes = BATCH_HEADER_BYTES as u64 + Record::restated_bytes(hold);
+        let bytes = BATCH_HEADER_BYTES as u64 + Record::restated_bytes(&Hold { use_number: u64::MAX, ..hold.clone() });
         assert!(bytes <= REQUEST_BYTES_MAX as u64, "{bytes} bytes with names of {name_bytes}");
 
         // One entry then has the hold twice.

@@ -72,6 +72,7 @@ impl From<Acquire> for request::Acquire {
             extent: Extent::default(),
             due: None,
             continued: false,
+            new_use: false,
             sequence: None,
             holds: None,
         }
@@ -90,7 +91,7 @@ impl HasForm for request::Release {
 
 impl From<Release> for request::Release {
     fn from(form: Release) -> Self {
-        Self { lock: form.lock, token: form.token, result: None }
+        Self { lock: form.lock, token: form.token, result: None, use_number: 0 }
     }
 }
 

@@ -207,6 +207,7 @@ impl Cluster {
                 mode: Mode::Exclusive,
                 due: None,
                 continued: false,
+                new_use: false,
                 sequence: None,
                 holds: None,
             }),
@@ -214,7 +215,7 @@ impl Cluster {
                 let reason = BreakReason::parse("stuck").expect("within bounds");
                 Op::Break(Break { lock, fence, reason, holder_is_dead: *holder_is_dead })
             }
-            Ask::Release => Op::Release(Release { lock, token, result: None }),
+            Ask::Release => Op::Release(Release { lock, token, result: None, use_number: 0 }),
             Ask::Renew { ttl_ms } => {
                 Op::Renew(Renew { lock, proof: Proof::Token(token), ttl: Some(ttl(*ttl_ms)), done: false })
             }

@@ -151,6 +151,7 @@ mod tests {
             done: false,
             waited_ms: 0,
             steps: None,
+            use_number: 0,
             extent: Extent::default(),
         }
     }

@@ -104,6 +104,7 @@ fn hold(names: &str, fence: u64) -> Hold {
         done: false,
         waited_ms: 0,
         steps: None,
+        use_number: 0,
     }
 }
 

@@ -76,6 +76,7 @@ pub(super) fn acquire(name: &str) -> PeerCall {
         mode: Mode::Exclusive,
         due: None,
         continued: false,
+        new_use: false,
         sequence: None,
         holds: None,
     });

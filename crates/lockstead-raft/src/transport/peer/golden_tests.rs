@@ -240,13 +240,17 @@ fn calls_lie_in_these_bytes() {
         mode: Mode::Exclusive,
         due: None,
         continued: false,
+        new_use: false,
         sequence: None,
         holds: None,
     };
     let request_id = "01 10 30313233343536373839616263646566";
     check_op(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01"));
     let token = Some(Token([0xab; 16]));
-    check_op(Op::Release(Release { lock: lock(), token, result: None }), &format!("01 {LOCK} 01 {TOKEN}"));
+    check_op(
+        Op::Release(Release { lock: lock(), token, result: None, use_number: 0 }),
+        &format!("01 {LOCK} 01 {TOKEN}"),
+    );
     let renew = |proof| Op::Renew(Renew { lock: lock(), proof, ttl: Some(Ttl::DEFAULT), done: false });
     check_op(renew(Proof::Token(token)), &format!("02 {LOCK} 00 01 {TOKEN} 01 fb3075 00"));
     check_op(renew(Proof::Owner(OwnerName::parse("me").unwrap())), &format!("02 {LOCK} 01 026d65 01 fb3075 00"));
@@ -307,6 +311,7 @@ fn requests_and_outcomes_with_terms_lie_in_these_bytes() {
         extent: Extent::new(Share::semaphore(2, 8).unwrap(), Vec::new()),
         due: None,
         continued: false,
+        new_use: false,
         sequence: None,
         holds: None,
     };
@@ -336,6 +341,7 @@ fn polls_and_cancels_lie_in_these_bytes() {
         extent: Extent::default(),
         due: None,
         continued: true,
+        new_use: false,
         sequence: None,
         holds: None,
     };
@@ -391,7 +397,7 @@ fn steps_and_their_outcomes_lie_in_these_bytes_and_need_level_six() {
         (StepChange::Begin(id, Some(Ttl::DEFAULT)), format!("01 {id_bytes} 01 fb3075")),
         (StepChange::Renew(id, None), format!("02 {id_bytes} 00")),
         (StepChange::End(id), format!("03 {id_bytes}")),
-        (StepChange::Release(Fence(7)), "04 07".to_owned()),
+        (StepChange::Release(Fence(7), 2), "04 07 02".to_owned()),
     ] {
         check_equal(&PeerCall::decide(Caller::Trusted, step(change)), &format!("0d 00 0c {LOCK} 016f {bytes} 00"));
     }
@@ -413,6 +419,27 @@ fn steps_and_their_outcomes_lie_in_these_bytes_and_need_level_six() {
         assert_eq!([level(vec![newer.clone()]), level(vec![acquire(None), newer])], [Level::SIX; 2]);
     }
     assert_eq!(level(vec![acquire(None); 2]), Level::FLOOR);
+}
+
+#[test]
+fn use_numbers_lie_in_these_bytes_and_need_level_six() {
+    use lockstead_core::Level;
+    let call = |op| PeerCall::decide(Caller::Trusted, op);
+    let release = |use_number| Op::Release(Release { lock: lock(), token: None, result: None, use_number });
+    check_equal(&call(release(0)), &format!("0d 00 01 {LOCK} 00 00 00"));
+    check_equal(&call(release(7)), &format!("0d 00 01 {LOCK} 00 00 01 04 07"));
+    check_equal(&decided(Outcome::OtherUse(7)), "0e 20 07 05");
+
+    let body = serde_json::json!({"name": "a", "new_use": true});
+    let acquire = serde_json::from_value::<lockstead_api::AcquireRequest>(body).unwrap().check(60_000).unwrap();
+    let acquire = Op::Acquire(Acquire { lock: lock(), ..acquire });
+    check_equal(&call(acquire.clone()), &format!("0d 00 00 {LOCK} fb3075 00 00 00 00 00 00 00 00 00 00 01 03"));
+
+    let level = |ops| PeerCall::decide_all(Caller::Trusted, ops).level();
+    for newer in [release(7), acquire] {
+        assert_eq!([level(vec![newer.clone()]), level(vec![release(0), newer])], [Level::SIX; 2]);
+    }
+    assert_eq!(level(vec![release(0); 2]), Level::FLOOR);
 }
 
 #[test]
