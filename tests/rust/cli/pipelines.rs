@@ -7,6 +7,7 @@ use tempfile::TempDir;
 use crate::cli::job_end::Line;
 use crate::cli::run::script;
 use crate::cli::terms::{must_contain, words};
+use crate::harness::api::fresh_request_id;
 use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::{Cluster, Setup};
 
@@ -342,5 +343,25 @@ fn options_that_make_no_sense_with_an_owner_are_refused_with_the_reason() {
     for line in ["exec L --owner= true", "release L --owner=", "release L --owner run --token t", "release L --wait 1m"]
     {
         must_contain(&words(&cluster.apis(), line).must_exit(2).stderr, &["--owner"]);
+    }
+}
+
+#[test]
+fn the_commands_begin_a_use_with_each_acquire_and_release_the_latest() {
+    let cluster = Cluster::start(1);
+    let (api, apis) = (cluster.api(1), cluster.apis());
+    let by_id = format!("--request-id {}", fresh_request_id());
+    for (same, release) in [("--owner run", "--owner run"), ("--owner run", "--token TOKEN"), (&by_id, "--token TOKEN")]
+    {
+        let acquire = || words(&apis, &format!("acquire L {same} --ttl 1h --print token")).must_exit(0);
+        let token = acquire().only_line().to_owned();
+        assert_eq!(acquire().only_line(), token);
+        if same != by_id {
+            words(&apis, "exec L --owner run true").must_exit(0);
+        }
+        assert_eq!(api.release("L", &token).unwrap().body["error"]["use_number"], 1, "{same}");
+
+        words(&apis, &format!("release L {}", release.replace("TOKEN", &token))).must_exit(0);
+        assert_eq!(api.get("L").unwrap().status, 404, "{release}");
     }
 }

@@ -1,4 +1,4 @@
-"""Pipelines need level 6. Below it, their requests change nothing, and never reach a node of 0.7.0."""
+"""Pipelines and use numbers need level 6. Below it, their requests change nothing, and never reach a node of 0.7.0."""
 
 import re
 import secrets
@@ -89,7 +89,22 @@ def test_at_level_5_the_recipe_asks_for_upgrade_finish_and_changes_nothing(
         assert holder["expires_in_ms"] <= left_ms, f"{words[0]} has renewed the hold"
         left_ms = holder["expires_in_ms"]
     assert not (tmp_path / "deployed").exists()
-    assert new.output(program, "acquire", LOCK, "--owner", OWNER, "--print=token").strip() == grant["token"]
+
+
+def test_at_level_5_only_an_acquire_with_an_owner_or_a_chosen_request_id_is_refused(
+    cluster: Cluster, program: Path
+) -> None:
+    old, _, new = cluster.nodes
+    upgrade([new], program)
+    old.lead()
+    for node in old, new:
+        for same in f"--owner={OWNER}", f"--request-id={secrets.token_hex(16)}":
+            ran = node.run(program, "acquire", LOCK, same, "--print=token", "--wait=1h")
+            assert (ran.returncode, ran.stdout) == (77, ""), ran
+            assert "lockstead upgrade finish" in ran.stderr
+        token = node.output(program, "acquire", LOCK).strip()
+        node.output(program, "release", LOCK, f"--token={token}")
+        node.output(program, "exec", LOCK, "true")
 
 
 def test_a_new_follower_keeps_requests_of_level_6_from_an_old_leader(cluster: Cluster, program: Path) -> None:
@@ -106,12 +121,14 @@ def test_a_new_follower_keeps_requests_of_level_6_from_an_old_leader(cluster: Cl
     changes = {}, {"begin": step}, {"renew": step}, {"end": step}, {"release": grant["fence"]}
     # `ask` doesn't repeat a request whose connection to the leader has closed.
     responses = [follower.ask("/v1/locks/step", hold | change, PATIENCE) for change in changes]
-    responses.append(follower.ask("/v1/locks/acquire", numbered, PATIENCE))
-    operations = [{"acquire": {"name": "plain"}}, {"acquire": numbered}, {"renew": hold}]
+    release = {"name": LOCK, "token": grant["token"], "use_number": 1}
+    calls = [("acquire", numbered), ("acquire", hold | {"new_use": True}), ("release", release)]
+    responses += [follower.ask(f"/v1/locks/{call}", body, PATIENCE) for call, body in calls]
+    operations = [{"acquire": {"name": "plain"}}, *({call: body} for call, body in calls), {"renew": hold}]
     _, batch = follower.ask("/v1/locks/batch", {"operations": operations}, PATIENCE)
-    before, refused, after = batch["answers"]
+    before, *refused, after = batch["answers"]
     assert (before["status"], after["status"]) == (200, 200)
-    responses.append((refused["status"], refused["body"]))
+    responses += [(answer["status"], answer["body"]) for answer in refused]
 
     for status, body in responses:
         assert (status, body["error"]["code"]) == (409, "needs_upgrade")

@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::acquire::leftovers::Leftovers;
-use crate::tokens::release::release_with;
+use crate::tokens::release::release_first_use;
 use crate::tries::nodes::Nodes;
 use crate::types::error::CallError;
 
@@ -62,7 +62,7 @@ impl Chore {
     async fn try_once(&self, nodes: &Nodes) -> Result<(), CallError> {
         match self {
             Self::Cancel(leftovers) => leftovers.remove(nodes).await,
-            Self::Release { name, token, result } => release_with(nodes, name, token.clone(), *result).await.map(drop),
+            Self::Release { name, token, result } => release_first_use(nodes, name, token.clone(), *result).await,
         }
     }
 }

@@ -1,15 +1,15 @@
 //! The calls that only the `lockstead` program makes. They are hidden, and no part of this library's interface.
 
-use hyper::StatusCode;
-use lockstead_api::{RenewAnswer, STEP_PATH, StepBody};
+use lockstead_api::{RenewAnswer, STEP_PATH, StepAnswer, StepBody};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::acquire::call::Taker;
 use crate::calls::client::Client;
 use crate::tokens::own_holds::OwnHolds;
+use crate::tokens::release::until_use_is_named;
 use crate::tokens::renew::renew_outcome;
-use crate::tries::json::{plan, post, read, refused};
+use crate::tries::json::{plan, post, reply_of};
 use crate::types::error::{AcquireError, CallError};
 use crate::types::outcome::{Granted, RenewOutcome, Reply};
 use crate::types::request::Acquire;
@@ -36,6 +36,17 @@ impl Client {
         renew_outcome(&self.nodes.tries().until_decided(|_| plan(&call)).await?)
     }
 
+    /// Finds or releases an owner's hold, or ends a step.
+    #[doc(hidden)]
+    pub async fn change_hold(&self, body: &StepBody) -> Result<Reply<StepAnswer>, CallError> {
+        let call = |use_number| {
+            let mut body = body.clone();
+            body.use_number = use_number;
+            post::<StepAnswer>(STEP_PATH, &body)
+        };
+        reply_of(until_use_is_named(&mut self.nodes.tries(), None, call).await?)
+    }
+
     /// Posts a change that is safe to repeat.
     #[doc(hidden)]
     pub async fn post_to<T: DeserializeOwned>(
@@ -44,11 +55,7 @@ impl Client {
         body: &impl Serialize,
     ) -> Result<Reply<T>, CallError> {
         let call = post::<T>(path, body);
-        let decided = self.nodes.tries().until_decided(|_| plan(&call)).await?;
-        match decided.response.status {
-            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
-            _ => Err(refused(&decided)),
-        }
+        reply_of(self.nodes.tries().until_decided(|_| plan(&call)).await?)
     }
 
     /// Reads from a route.

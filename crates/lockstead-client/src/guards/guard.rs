@@ -80,7 +80,7 @@ impl Guard {
         let shared = acquire.repeatable.as_ref().map(Repeatable::begin_use);
         let standing = Standing::new(granted.lease, Arc::clone(&acquire.nodes.router));
         let token = shared.is_some().then(|| granted.answer.token.into());
-        let registration = RegisteredGuard { acquire, token, standing }.register();
+        let registration = RegisteredGuard { acquire, token, standing }.register(Some(granted));
         let hold = Hold::new(Arc::clone(&registration.guard), Arc::clone(&guards.turns), request, granted, period);
         let keeper = Keeper::Cluster(Renewing::begin(&guards.renewers, hold, shared));
         let keep_refusal = terms.check_keep().err().map(Box::new);
@@ -92,7 +92,7 @@ impl Guard {
     pub(crate) fn of_file(acquire: GuardRequest, lock: FileLock) -> Self {
         let fence = lock.fence();
         let standing = Standing::new(Lease::endless(), Arc::clone(&acquire.nodes.router));
-        let registration = RegisteredGuard { acquire, token: None, standing }.register();
+        let registration = RegisteredGuard { acquire, token: None, standing }.register(None);
         let (end, given_up) = oneshot::channel();
         let task = tokio::spawn(async move {
             let end = given_up.await;

@@ -14,7 +14,7 @@ use crate::guards::keep::{KEEP_MIN, keep};
 use crate::guards::timetable::Place;
 use crate::host::clock::Moment;
 use crate::host::log;
-use crate::tokens::late_releases::Note;
+use crate::tokens::crossings::Releasing;
 use crate::tokens::process::{Counted, RegisteredGuard};
 use crate::tokens::release::{release_as_done, release_with};
 use crate::tokens::renew::renew_by;
@@ -218,7 +218,7 @@ impl Hold {
                 shared.keep(&self.token.into(), self.left_of(length));
                 Some(shared)
             }
-            (Some(shared), _) => match shared.claim_release(self.nodes(), &self.name, &self.token.into(), lease) {
+            (Some(shared), _) => match shared.claim_release(self.nodes(), &self.name, self.token, lease) {
                 None if is_success_of_job => {
                     return Err(CallError::wrong("another guard with this request id still runs the job").into());
                 }
@@ -266,11 +266,9 @@ impl Hold {
             let _lost_in_any_case = self.release(FAILED).await;
             return Err(ReleaseError::NotHolder);
         }
-        let note = self.note_release(Some((JobResult::Done, None)));
+        let in_flight = self.begin_release();
         let reply = release_as_done(self.nodes(), &self.name, self.token.into(), self.silence(), valid_for).await;
-        if let Some(note) = note {
-            note.settle(&reply);
-        }
+        drop(in_flight);
         let error = match reply.map(|reply| self.outcome_of_release(&reply)) {
             Ok(ReleaseOutcome::Released) => return Ok(()),
             Ok(ReleaseOutcome::NotHolder) => ReleaseError::NotHolder,
@@ -295,11 +293,8 @@ impl Hold {
             return Err(ReleaseError::NotHolder);
         }
         let result = result.or(FAILED.filter(|_| is_lost && self.is_run));
-        let note = self.note_release(result);
+        let _in_flight = self.begin_release();
         let reply = release_with(self.nodes(), &self.name, self.token.into(), result).await;
-        if let Some(note) = note {
-            note.settle(&reply);
-        }
         match reply.map(|reply| self.outcome_of_release(&reply)) {
             // After a lost answer, "not holder" counts as released. This guard may know better.
             Ok(ReleaseOutcome::Released) if self.standing().known_reason() != Some(&LostReason::NotHolder) => Ok(()),
@@ -312,9 +307,9 @@ impl Hold {
         }
     }
 
-    /// Notes a release, unless no later acquire can get this token.
-    fn note_release(&self, result: Option<(JobResult, Option<u8>)>) -> Option<Note> {
-        self.may_be_shared.then(|| Note::of(&self.name, &self.token.into(), result))
+    /// Counts a release as in flight, unless no acquire can get this token.
+    fn begin_release(&self) -> Option<Releasing> {
+        self.may_be_shared.then(|| Releasing::begin(self.token))
     }
 
     fn outcome_of_release(&self, reply: &Reply<ReleaseOutcome>) -> ReleaseOutcome {

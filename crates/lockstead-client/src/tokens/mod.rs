@@ -1,9 +1,9 @@
 //! The calls that [`renew`] and [`release`] a token, and what this process knows about its tokens.
 //!
-//! Several clients can have one token. So [`process`] knows the [`standing`] of all guards, and [`late_releases`] all
-//! releases without an answer.
+//! Several clients can have one token. So [`process`] knows the [`standing`] of all guards, and [`crossings`] all
+//! releases in flight.
 
-pub(crate) mod late_releases;
+pub(crate) mod crossings;
 pub(crate) mod own_holds;
 pub(crate) mod process;
 pub(crate) mod release;

@@ -18,17 +18,18 @@ use std::thread::{self, ThreadId};
 use std::time::Duration;
 
 use lockstead_api::Secret;
-use lockstead_core::Share;
+use lockstead_core::{Share, Token};
 use tokio::sync::Notify;
 use tokio::task;
 
 use crate::host::clock::Moment;
 use crate::host::process::PerProcess;
-use crate::tokens::late_releases::Note;
+use crate::tokens::crossings::{Releasing, is_crossed};
 use crate::tokens::release::release_with;
 use crate::tokens::standing::{LostReason, Standing};
 use crate::tries::nodes::Nodes;
 use crate::types::lease::Lease;
+use crate::types::outcome::Granted;
 use crate::types::request::Acquire;
 use crate::types::terms::AcquireTerms;
 
@@ -45,8 +46,6 @@ struct Registry {
     hasher: RandomState,
     /// Only for request ids that are in use.
     calls: HashMap<Repeatable, Calls>,
-    /// The bare tokens whose releases are in flight, each with the number of these.
-    freeing: HashMap<String, usize>,
 }
 
 /// A request that gets the same token each time: its names in order, and the caller's request id.
@@ -64,8 +63,6 @@ struct Calls {
     users: usize,
     /// A token that a guard has kept, since when, and for how long.
     kept: Option<(Secret, Moment, Duration)>,
-    /// The bare tokens of these locks that were released while the acquires were in flight.
-    freed: Vec<Secret>,
 }
 
 /// The task that takes a lock, or its thread if it is in no task.
@@ -112,12 +109,6 @@ pub(crate) struct Registration {
     pub(crate) guard: Arc<RegisteredGuard>,
 }
 
-/// Counts a release by the bare token as in flight until it is dropped.
-pub(crate) struct Freeing<'a> {
-    name: &'a str,
-    token: Secret,
-}
-
 /// Counts a use of a request id until it is dropped.
 pub(crate) struct Counted {
     request: Repeatable,
@@ -160,6 +151,16 @@ pub(crate) fn is_in_its_own_way(request: &GuardRequest, name: &str) -> bool {
     let shares = || own.iter().map(|guard| guard.share).chain([request.share]);
     let permits: u64 = shares().map(|share| u64::from(share.permits())).sum();
     !own.iter().any(is_repeated) && shares().filter_map(Share::limit).any(|limit| permits > limit.into())
+}
+
+/// Begins a release by the bare token, which ends the guards of that token. `None` if the text is no token.
+pub(crate) fn begin_bare_release(name: &str, token: &Secret) -> Option<Releasing> {
+    // This comes first, so that a guard that registers after the search sees it.
+    let releasing = Releasing::begin(Token::parse(token.as_str())?);
+    for guard in registry().holding(name).filter(|guard| guard.token.as_ref() == Some(token)) {
+        guard.standing.end(LostReason::NotHolder);
+    }
+    Some(releasing)
 }
 
 impl GuardRequest {
@@ -205,11 +206,6 @@ impl Registry {
         }
     }
 
-    fn is_freed(&self, request: &Repeatable, token: &Secret) -> bool {
-        self.freeing.contains_key(token.as_str())
-            || self.calls.get(request).is_some_and(|calls| calls.freed.contains(token))
-    }
-
     fn is_releasing(&self, request: &Repeatable) -> bool {
         self.calls.get(request).is_some_and(|calls| calls.releases > 0)
     }
@@ -252,26 +248,27 @@ impl Counted {
     /// Gives the caller the right to release a token of this request for the lock `name`, until the result is dropped.
     /// Without that right the token is another guard's, or is released in the background once the acquires in flight have
     /// not brought it, unless the guard's `lease` is over by then.
-    pub(crate) fn claim_release(self, nodes: &Nodes, name: &str, token: &Secret, lease: Lease) -> Option<Counted> {
-        let release = registry().release(&self.request, name, token);
+    pub(crate) fn claim_release(self, nodes: &Nodes, name: &str, token: Token, lease: Lease) -> Option<Counted> {
+        let release = registry().release(&self.request, name, &token.into());
         match release {
             Release::Now(releasing) => return Some(releasing),
             Release::NotAtAll => {}
             Release::Later => {
-                drop(tokio::spawn(self.release_later(nodes.clone(), name.to_owned(), token.clone(), lease)));
+                drop(tokio::spawn(self.release_later(nodes.clone(), name.to_owned(), token, lease)));
             }
         }
         None
     }
 
-    async fn release_later(self, nodes: Nodes, name: String, token: Secret, lease: Lease) {
+    async fn release_later(self, nodes: Nodes, name: String, token: Token, lease: Lease) {
         let is_decided = |release: &Release| !matches!(release, Release::Later);
-        let release = until(|registry| Some(registry.release(&self.request, &name, &token)).filter(is_decided)).await;
+        let release =
+            until(|registry| Some(registry.release(&self.request, &name, &token.into())).filter(is_decided)).await;
         if let Release::Now(_releasing) = release
             && !lease.valid_for().is_zero()
         {
-            let note = Note::of(&name, &token, None);
-            note.settle(&release_with(&nodes, &name, token.clone(), None).await);
+            let _in_flight = Releasing::begin(token);
+            let _left_to_expire = release_with(&nodes, &name, token.into(), None).await;
         }
     }
 
@@ -288,43 +285,12 @@ impl Drop for Counted {
         let mut registry = registry();
         if let Some(calls) = registry.calls.get_mut(&self.request) {
             *(self.count)(calls) -= 1;
-            if calls.acquires == 0 {
-                calls.freed.clear();
-            }
             if calls.acquires + calls.releases + calls.users == 0 {
                 registry.calls.remove(&self.request);
             }
         }
         drop(registry);
         CALL_ENDED.notify_waiters();
-    }
-}
-
-impl<'a> Freeing<'a> {
-    /// Ends the guards of a token that is about to be released without them.
-    pub(crate) fn begin(name: &'a str, token: Secret) -> Self {
-        let mut registry = registry();
-        // Only a request id lets the caller learn the token of a guard.
-        let known = registry.holding(name).filter(|guard| guard.acquire.repeatable.is_some());
-        for guard in known.filter(|guard| guard.token.as_ref() == Some(&token)) {
-            guard.standing.end(LostReason::NotHolder);
-        }
-        *registry.freeing.entry(token.as_str().to_owned()).or_default() += 1;
-        Self { name, token }
-    }
-}
-
-impl Drop for Freeing<'_> {
-    fn drop(&mut self) {
-        let mut registry = registry();
-        if let Some(releases @ 2..) = registry.freeing.remove(self.token.as_str()) {
-            registry.freeing.insert(self.token.as_str().to_owned(), releases - 1);
-        }
-        for (request, calls) in &mut registry.calls {
-            if calls.acquires > 0 && request.names.iter().any(|name| name == self.name) {
-                calls.freed.push(self.token.clone());
-            }
-        }
     }
 }
 
@@ -335,14 +301,13 @@ impl Caller {
 }
 
 impl RegisteredGuard {
-    pub(crate) fn register(self) -> Registration {
+    /// A lock in a file has no `grant`.
+    pub(crate) fn register(self, grant: Option<&Granted>) -> Registration {
         let guard = Arc::new(self);
         let mut registry = registry();
         let number = registry.next_number;
         registry.next_number += 1;
-        if let Some((request, token)) = guard.acquire.repeatable.as_ref().zip(guard.token.as_ref())
-            && registry.is_freed(request, token)
-        {
+        if grant.is_some_and(|&Granted { ref answer, mut checked, .. }| is_crossed(answer.token, &mut checked)) {
             guard.standing.end(LostReason::NotHolder);
         }
         for name in &guard.acquire.names {

@@ -1,15 +1,19 @@
 //! The release of a hold by its token.
+//!
+//! A hold that was acquired again refuses a release with `other_use`, and names its use number. Only a call that is still
+//! under way repeats the release with that number. A later repeat could end the use of the hold's next caller.
 
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyper::StatusCode;
-use lockstead_api::{JobResult, RELEASE_PATH, ReleaseAnswer, ReleaseRequest, Secret};
+use lockstead_api::{ErrorBody, ErrorCode, JobResult, RELEASE_PATH, ReleaseAnswer, ReleaseRequest, Secret};
 
 use crate::http::batch_reply::Kind;
-use crate::tries::json::{not_holder, plan, post, refused};
+use crate::http::exchange::Call;
+use crate::tries::json::{not_holder, plan, post, read, refused};
 use crate::tries::nodes::Nodes;
-use crate::tries::series::Tries;
+use crate::tries::series::{Decided, Tries};
 use crate::tries::transport::Plan;
 use crate::types::error::CallError;
 use crate::types::outcome::{ReleaseOutcome, Reply};
@@ -23,11 +27,9 @@ pub(crate) fn release_with<'a>(
     result: Option<(JobResult, Option<u8>)>,
 ) -> BoxFuture<'a, Result<Reply<ReleaseOutcome>, CallError>> {
     Box::pin(async move {
-        let mut body = ReleaseRequest::new(name, token, result.map(|(result, _)| result));
-        body.exit_code = result.and_then(|(_, exit_code)| exit_code);
-        let call = post::<ReleaseAnswer>(RELEASE_PATH, &body);
         let mut tries = nodes.tries();
-        let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(&call) }).await?;
+        let call = |use_number| release_call(name, &token, result, use_number);
+        let decided = until_use_is_named(&mut tries, Some(Kind::Release), call).await?;
         let outcome = match decided.response.status {
             StatusCode::OK => ReleaseOutcome::Released,
             StatusCode::CONFLICT if tries.outcome_was_unknown() => not_holder(&decided, ReleaseOutcome::Released)?,
@@ -47,12 +49,60 @@ pub(crate) async fn release_as_done(
     silence: Duration,
     time_left: Duration,
 ) -> Result<Reply<ReleaseOutcome>, CallError> {
-    let call = post::<ReleaseAnswer>(RELEASE_PATH, &ReleaseRequest::new(name, token, Some(JobResult::Done)));
-    let decided = Tries::of_a_renewal(nodes.transport(), silence, time_left).until_decided(|_| plan(&call)).await?;
+    let mut tries = Tries::of_a_renewal(nodes.transport(), silence, time_left);
+    let call = |use_number| release_call(name, &token, Some((JobResult::Done, None)), use_number);
+    let decided = until_use_is_named(&mut tries, None, call).await?;
     let outcome = match decided.response.status {
         StatusCode::OK => ReleaseOutcome::Released,
         StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
         _ => return Err(refused(&decided)),
     };
     Ok(Reply { outcome, body: decided.response.body })
+}
+
+/// The release of the background, which ends no hold that was acquired again. Any decision is final.
+pub(crate) async fn release_first_use(
+    nodes: &Nodes,
+    name: &str,
+    token: Secret,
+    result: Option<(JobResult, Option<u8>)>,
+) -> Result<(), CallError> {
+    let call = release_call(name, &token, result, None);
+    nodes.tries().until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(&call) }).await.map(drop)
+}
+
+/// Sends the release that `call` makes for a use number, until the decision is not `other_use`. With a `kind`, the release
+/// may go in a batch.
+pub(crate) async fn until_use_is_named(
+    tries: &mut Tries<'_>,
+    kind: Option<Kind>,
+    call: impl Fn(Option<u64>) -> Call,
+) -> Result<Decided, CallError> {
+    let mut use_number = None;
+    loop {
+        let call = call(use_number);
+        let decided = tries.until_decided(|_| Plan { kind, ..plan(&call) }).await?;
+        use_number = other_use_number(&decided);
+        if use_number.is_none() {
+            return Ok(decided);
+        }
+        if !tries.have_time() {
+            return Err(CallError::NoQuorum { last: "the lock was acquired again before it was released".to_owned() });
+        }
+    }
+}
+
+fn other_use_number(decided: &Decided) -> Option<u64> {
+    if decided.response.status != StatusCode::CONFLICT {
+        return None;
+    }
+    let ErrorBody { error, .. } = read(decided).ok()?;
+    error.use_number.filter(|_| error.code == ErrorCode::OtherUse)
+}
+
+fn release_call(name: &str, token: &Secret, result: Option<(JobResult, Option<u8>)>, use_number: Option<u64>) -> Call {
+    let mut body = ReleaseRequest::new(name, token.clone(), result.map(|(result, _)| result));
+    body.exit_code = result.and_then(|(_, exit_code)| exit_code);
+    body.use_number = use_number;
+    post::<ReleaseAnswer>(RELEASE_PATH, &body)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use lockstead_api::{ErrorBody, ErrorCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
@@ -15,9 +15,18 @@ use crate::tries::series::Decided;
 use crate::tries::transport::{Plan, Queueing};
 use crate::tries::verdict::is_json;
 use crate::types::error::{CallError, Refusal};
+use crate::types::outcome::Reply;
 
 /// Every byte but the unreserved characters of RFC 3986, section 2.3.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The answer in a 200. Any other status is a refusal.
+pub(crate) fn reply_of<T: DeserializeOwned>(decided: Decided) -> Result<Reply<T>, CallError> {
+    match decided.response.status {
+        StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
+        _ => Err(refused(&decided)),
+    }
+}
 
 pub(crate) fn not_holder<T>(decided: &Decided, outcome: T) -> Result<T, CallError> {
     with_code(decided, ErrorCode::NotHolder, outcome)

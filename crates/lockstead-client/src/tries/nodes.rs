@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::StatusCode;
 use serde::de::DeserializeOwned;
 
 use crate::host::endpoint::Endpoint;
@@ -12,7 +11,7 @@ use crate::http::credentials::Credentials;
 use crate::http::exchange::Exchange;
 use crate::http::lanes::Lanes;
 use crate::route::Router;
-use crate::tries::json::{get, of_a_read, percent_encoded, plan, read, refused};
+use crate::tries::json::{get, of_a_read, percent_encoded, plan, reply_of};
 use crate::tries::series::{Copies, Tries};
 use crate::tries::transport::Transport;
 use crate::types::error::CallError;
@@ -50,11 +49,7 @@ impl Nodes {
             write!(path, "{name}={}&", percent_encoded(value)).unwrap_or_default();
         }
         let call = get::<T>(path);
-        let decided = self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?;
-        match decided.response.status {
-            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
-            _ => Err(refused(&decided)),
-        }
+        reply_of(self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?)
     }
 
     pub(crate) fn tries(&self) -> Tries<'_> {

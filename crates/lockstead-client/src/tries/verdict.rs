@@ -50,8 +50,8 @@ pub(crate) fn is_json<T: DeserializeOwned>(body: &Bytes) -> bool {
 
 /// No gateway makes these codes up. The last two come without the header from a node that has not joined a cluster yet.
 fn needs_no_header(code: ErrorCode) -> bool {
-    use ErrorCode::{AlreadyDone, CatchingUp, Done, Held, NoLeader, NotHeld, NotHolder};
-    matches!(code, Held | Done | AlreadyDone | NotHolder | NotHeld | NoLeader | CatchingUp)
+    use ErrorCode::{AlreadyDone, CatchingUp, Done, Held, NoLeader, NotHeld, NotHolder, OtherUse};
+    matches!(code, Held | Done | AlreadyDone | NotHolder | OtherUse | NotHeld | NoLeader | CatchingUp)
 }
 
 fn from_non_node(response: &Response) -> Failure {

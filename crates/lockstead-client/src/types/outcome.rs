@@ -36,7 +36,13 @@ pub struct Granted {
     /// The id under which a repeated acquire gets the same grant. A secret. To rely on that, give an
     /// [`crate::Acquire::request_id`]: if the client has had to cancel an id of its own, this is an unused one.
     pub request_id: String,
+    /// No release has crossed the grant up to this moment. `None` unless its acquire could get an old token.
+    pub(crate) checked: Option<Checkpoint>,
 }
+
+/// A moment in the life of this process: how many of its release calls had ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Checkpoint(pub(crate) u64);
 
 /// What a release got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

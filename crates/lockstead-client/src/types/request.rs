@@ -112,6 +112,11 @@ pub(crate) struct NextWait {
 }
 
 impl Acquire {
+    /// Only an owner or the caller's request id brings back the token of an earlier call.
+    pub(crate) fn may_get_old_token(&self) -> bool {
+        self.owner.is_some() || self.request_id.is_some()
+    }
+
     /// The body of a try that begins after `waited`, and waits for `wait` at the node.
     pub(crate) fn body(&self, request_id: &str, wait: Duration, waited: Duration) -> AcquireRequest {
         let mut body = AcquireRequest::default();
@@ -120,6 +125,7 @@ impl Acquire {
         body.wait_ms = Some(unsigned_ms(wait));
         body.owner.clone_from(&self.owner);
         body.request_id = Some(request_id.into());
+        body.new_use = self.may_get_old_token();
         body.queued_ms = Some(unsigned_ms(waited)).filter(|ms| *ms > 0);
         body.delay_ms = Some(unsigned_ms(self.delay)).filter(|ms| *ms > 0);
         body.metadata = Some(self.metadata.clone()).filter(|labels| !labels.is_empty());

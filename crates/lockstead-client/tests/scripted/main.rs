@@ -1,6 +1,7 @@
 //! The client against nodes that answer by script.
 
 mod batches;
+mod crossings;
 mod fake;
 mod guard;
 mod overload;
