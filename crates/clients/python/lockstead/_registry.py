@@ -31,7 +31,7 @@ class Claim:
         self.hold: Hold | None = None
         # The header `lockstead-holds`. Only an acquire with a wait has one.
         self.caller_holds = ""
-        # Tokens that this process has released since the request was made. A grant of one is worthless.
+        # Tokens whose release this process has begun since the request was made. That release may end a grant of one.
         self.freed: set[str] = set()
 
 
