@@ -89,7 +89,7 @@ class FakeNode
     when 'acquire' then acquire(fields)
     when 'cancel' then cancel(fields)
     when 'renew' then renew(fields)
-    when 'release' then mine(fields) ? ok(@locks.delete(fields[:name]).slice(:name)) : FakeNode.error(409, 'not_holder')
+    when 'release' then release(fields)
     when 'batch' then ok({ answers: fields[:operations].map { |operation| part(renew(operation[:renew])) } })
     when 'declare' then ok({ **fields.slice(:name, :zone), next_period: '2030-01-01T00:00:00.000Z' })
     when 'list' then ok(fields[:query].include?('after=a') ? page('b', nil) : page('a', 'a'))
@@ -103,9 +103,23 @@ class FakeNode
     fields = { name: fields[:names]&.first, **fields }
     lock = @locks[fields[:name]] ||= { **fields, token: SecureRandom.hex(16), fence: @fence += 1 }
     renewed = lock[:request_id] != fields[:request_id]
-    return ok({ **terms(lock), token: lock[:token], renewed: }) if !renewed || (lock[:owner] || 0) == fields[:owner]
+    return grant(lock, fields, renewed:) if !renewed || (lock[:owner] || 0) == fields[:owner]
 
     fields[:wait_ms].to_i.positive? ? :silence : FakeNode.held
+  end
+
+  def grant(lock, fields, renewed:)
+    lock[:use_number] = lock[:use_number] && fields[:new_use] ? lock[:use_number] + 1 : 0
+    ok({ **terms(lock), token: lock[:token], renewed: })
+  end
+
+  def release(fields)
+    return FakeNode.error(409, 'not_holder') unless mine(fields)
+
+    use_number = mine(fields)[:use_number]
+    return FakeNode.error(409, 'other_use', use_number:) if fields.fetch(:use_number, 0) != use_number
+
+    ok(@locks.delete(fields[:name]).slice(:name))
   end
 
   def cancel(fields)

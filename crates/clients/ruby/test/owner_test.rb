@@ -93,12 +93,13 @@ class OwnerTest < TestCase
     assert_empty @node.locks
   end
 
-  def test_a_grant_is_lost_if_its_bare_token_was_released_on_the_way
+  def test_a_grant_is_asked_for_again_if_its_bare_token_was_released_on_the_way
     token = @client.acquire_as('x', 'me')
     thread = granted_but_unanswered(gate = Queue.new)
     @client.release('x', token)
     gate.close
-    assert_equal [token, 'not_holder'], [thread.value.token, thread.value.lost_reason]
+    refute_equal token, thread.value.token
+    assert_predicate thread.value, :held?
   end
 
   def test_the_wait_for_a_release_can_be_interrupted_and_has_a_time_limit

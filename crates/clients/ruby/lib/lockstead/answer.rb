@@ -17,7 +17,8 @@ module Lockstead
       # After a restore nobody gets a lock for a while: that isn't somebody else who does the work.
       raise held(message) if code == 'done' || (code == 'held' && !hold_off_ms)
 
-      raise Refused.new(message, code:)
+      advice = ': this cluster is too old for a lock with an owner, so upgrade the nodes first' if refuses?('new_use')
+      raise Refused.new("#{message}#{advice}", code:)
     end
 
     # As +value+, but nil if the lock isn't held any more and another try may have ended it: then that is done.
@@ -61,8 +62,11 @@ module Lockstead
     # The cluster's remarks on the schedule or zone of a job.
     def warnings = Array((code ? body[:error] : body)[:warnings]).grep(String)
 
-    # Whether the node can't parse the host's +zone_rule+.
-    def refuses_zone_rule? = code == 'invalid_field' && body[:error][:field] == 'zone_rule'
+    # Whether the node doesn't know this field of the request, or can't parse it.
+    def refuses?(field) = code == 'invalid_field' && body[:error][:field] == field
+
+    # The number with which to repeat a release, if this is +other_use+ and has one.
+    def use_number = (body[:error][:use_number] if body in { error: { code: 'other_use', use_number: Integer } })
 
     # A field of the grant or the error as a Time; nil if it is missing.
     def time(field)
