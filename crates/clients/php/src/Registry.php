@@ -121,7 +121,7 @@ final class Registry
     /**
      * Completes the interrupted releases of these locks, so that an acquire gets no token that is about to be freed.
      *
-     * @throws UnavailableException
+     * @throws LocksteadException
      */
     public function completeReleases(Cluster $cluster, Claim $claim, float $until): void
     {

@@ -4,6 +4,7 @@ declare(strict_types=1);
 
 namespace Lockstead\Tests;
 
+use Closure;
 use Fiber;
 use Lockstead\Client;
 use Lockstead\HeldException;
@@ -177,6 +178,17 @@ final class OwnerTest extends TestCase
         }
     }
 
+    /** The interrupted release would otherwise go on, and end the new use. */
+    public function testAnAcquireDuringAReleaseFailsIfItsCopyOfThatIsRefused(): void
+    {
+        $handler = 'try { $take(); } catch (Lockstead\RefusedException $refusal) { echo $refusal->getMessage(); }';
+        $error = ['error' => ['code' => 'forbidden', 'message' => 'not now']];
+        $refuse = fn (string $request, string $answer): string =>
+            str_starts_with($request, 'POST /v1/locks/release') ? Proxy::rewrite($answer, 403, $error) : $answer;
+        $code = 'try { $first->release(); } catch (Lockstead\RefusedException) {}';
+        self::assertSame('not now', $this->interrupt('release', [], $handler, $code, $refuse));
+    }
+
     public function testOnlyTheFiberThatHoldsALockIsWarnedOfItsWait(): void
     {
         $logger = $this->logger();
@@ -219,8 +231,9 @@ final class OwnerTest extends TestCase
     /**
      * Runs code that holds `$first` with `$fence`, and returns what it prints. The handler of a signal runs during its
      * next acquire, when that has been granted, or during its next release, before that has reached the node.
+     * With a release, `$change` is as in Proxy::serve().
      */
-    private function interrupt(string $call, array $php, string $handler, string $code): string
+    private function interrupt(string $call, array $php, string $handler, string $code, ?Closure $change = null): string
     {
         $start = self::TAKE . '$first = $take(); $fence = $first->fence; pcntl_async_signals(true);'
             . "pcntl_signal(SIGTERM, function () use (&\$first, \$client, \$name, \$take) { $handler });"
@@ -238,7 +251,7 @@ final class OwnerTest extends TestCase
         };
         if ($call === 'release') {
             $proxy->swallows = $signals;
-            return $proxy->serve($program);
+            return $proxy->serve($program, $change);
         }
         return $proxy->serve($program, function (string $request, string $answer) use ($signals): string {
             $signals($request);
