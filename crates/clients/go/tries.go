@@ -66,6 +66,10 @@ type tries struct {
 	badKeys    []string
 	hasPlace   bool // the leader keeps a place in the queue for the next copy
 	unsure     bool // a try that decided nothing may have taken effect all the same
+
+	// mayEndOtherUse repeats a release with the number that other_use names. A chore must not do that, because the use
+	// with that number may have begun after its caller returned.
+	mayEndOtherUse bool
 }
 
 // visit is what a call knows of one node.
@@ -358,6 +362,14 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		// The node can't parse the rule. The request keeps its id, since another copy may have got the lock.
 		t.body = withoutZoneRule(t.body)
 		if mayGoOn {
+			t.begin(ctx, x.node, false)
+		}
+	case t.mayEndOtherUse && x.namesOtherUse():
+		body := t.body.(byToken)
+		body.useNumber = *x.err.useNumber
+		t.body = body
+		t.visit(x.node).trouble = x.err
+		if mayGoOn && now() < t.end() {
 			t.begin(ctx, x.node, false)
 		}
 	default:

@@ -27,6 +27,8 @@ type call struct {
 	Wait        int64  `json:"wait_ms"`
 	RequestID   string `json:"request_id"`
 	ExceptFence int    `json:"except_fence"`
+	NewUse      bool   `json:"new_use"`
+	UseNumber   int    `json:"use_number"`
 	Done        bool
 	Result      string
 	Operations  []map[string]call // of a batch
@@ -51,6 +53,7 @@ type grant struct {
 	owner     string
 	ttl       int64
 	done      bool
+	useNumber int
 }
 
 func (g *grant) token() string { return fmt.Sprintf("%032x", g.serial) }
@@ -91,6 +94,12 @@ func (c *cluster) decide(r call) (status int, body string) {
 		return 409, `{"error":{"code":"held","message":"held","holders":[{"fence":1,"mode":"new","cooldown":{"why":"new"}}]}}`
 	case r.Op != "acquire" && (g == nil || g.token() != r.Token):
 		return 409, `{"error":{"code":"not_holder","message":"not held"}}`
+	case r.Op == "acquire" && r.NewUse:
+		g.useNumber++
+	case r.Op == "acquire":
+		g.useNumber = 0
+	case r.Op == "release" && r.UseNumber != g.useNumber:
+		return 409, otherUse(g.useNumber)
 	case r.Op == "release":
 		delete(c.grants, r.Name)
 		return 200, `{"name":"a"}`
@@ -99,6 +108,10 @@ func (c *cluster) decide(r call) (status int, body string) {
 		g.ttl = r.TTL
 	}
 	return 200, fmt.Sprintf(`{"token":%q,"fence":%d,"ttl_ms":%d,"expires_in_ms":%[3]d,"waited_ms":0}`, g.token(), g.fence, g.ttl)
+}
+
+func otherUse(number any) string {
+	return fmt.Sprintf(`{"error":{"code":"other_use","message":"acquired again","use_number":%v}}`, number)
 }
 
 // grant returns a copy of the grant of a lock. Its fence is 0 if the lock is free.

@@ -1,0 +1,137 @@
+package lockstead_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"lockstead"
+)
+
+// refuseReleases answers each release with other_use and the number that numberFor returns. If that is nil, the table
+// decides.
+func refuseReleases(t *testing.T, table *cluster, numberFor func(call) any) *lockstead.Client {
+	return connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		var number any
+		if r.Op == "release" {
+			number = numberFor(r)
+		}
+		if number == nil {
+			table.answer(w, r)
+			return
+		}
+		w.Header().Set("Lockstead-Cluster", "ours")
+		w.WriteHeader(http.StatusConflict)
+		io.WriteString(w, otherUse(number))
+	}).URL)
+}
+
+// acquireTwice returns a token whose release needs a use number.
+func acquireTwice(t *testing.T, client *lockstead.Client, name string) (token string) {
+	t.Helper()
+	for range 2 {
+		var err error
+		if token, err = client.AcquireAs(t.Context(), name, t.Name(), 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return token
+}
+
+func TestReleaseIsRepeatedWithTheUseNumberAndItsResult(t *testing.T) {
+	t.Parallel()
+	for result, end := range map[string]func(*lockstead.Lock) error{"done": (*lockstead.Lock).Done, "failed": (*lockstead.Lock).Fail} {
+		table := newCluster()
+		var isRepeated atomic.Bool
+		client := refuseReleases(t, table, func(r call) any {
+			if r.UseNumber == 7 {
+				isRepeated.Store(true)
+			}
+			if isRepeated.Load() {
+				return nil // The table names the number 0.
+			}
+			return 7
+		})
+		lock, err := client.With(yearly).Lock(t.Context(), "a", lockstead.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := end(lock); err != nil || table.grant("a").fence != 0 || table.last("release").Result != result {
+			t.Errorf("%s: %v, %+v", result, err, table.last("release"))
+		}
+	}
+}
+
+func TestReleaseFailsIfOtherUseHasNoUsableNumber(t *testing.T) {
+	t.Parallel()
+	for _, number := range []string{"null", "7", "-1", "1.5", `"8"`, "18446744073709551617"} {
+		var last atomic.Int64
+		client := refuseReleases(t, newCluster(), func(r call) any {
+			if last.Store(int64(r.UseNumber)); r.UseNumber == 0 {
+				return 7
+			}
+			return number
+		})
+		if err := client.Release(t.Context(), "a", "token"); !errors.Is(err, lockstead.ErrRefused) || last.Load() != 7 {
+			t.Errorf("%s: %v, after the number %d", number, err, last.Load())
+		}
+	}
+}
+
+func TestCancelledReleaseIsNotRepeatedAfterItHasReturned(t *testing.T) {
+	t.Parallel()
+	table, returned := newCluster(), make(chan struct{})
+	client := refuseReleases(t, table, func(call) any {
+		<-returned
+		return nil
+	})
+	token := acquireTwice(t, client, t.Name())
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := client.Release(ctx, t.Name(), token); !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+	close(returned)
+	eventually(t, "the release arrives", func() bool { return table.count("release") > 0 })
+	if again, err := client.AcquireAs(t.Context(), t.Name(), t.Name(), 0); err != nil || again != token {
+		t.Error("the lock was released: ", err)
+	}
+}
+
+func TestReleaseIsRepeatedAfterOtherUseInABatch(t *testing.T) {
+	t.Parallel()
+	table := newCluster()
+	var isRefusedInABatch atomic.Bool
+	client := connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		for _, member := range r.members() {
+			if member.Op == "release" && member.UseNumber != table.grant(member.Name).useNumber {
+				isRefusedInABatch.Store(true)
+			}
+		}
+		table.answerAny(w, r)
+	}).URL)
+	client.Timeout = time.Minute
+	eventually(t, "a batch has such a release", func() bool {
+		tokens := map[string]string{}
+		for i := range 32 {
+			name := fmt.Sprint(t.Name(), i)
+			tokens[name] = acquireTwice(t, client, name)
+		}
+		var callers sync.WaitGroup
+		for name, token := range tokens {
+			callers.Go(func() {
+				if err := client.Release(t.Context(), name, token); err != nil || table.grant(name).fence != 0 {
+					t.Error("the lock was not released: ", err)
+				}
+			})
+		}
+		callers.Wait()
+		return isRefusedInABatch.Load() || t.Failed()
+	})
+}
