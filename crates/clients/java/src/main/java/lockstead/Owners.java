@@ -1,5 +1,7 @@
 package lockstead;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -17,7 +19,9 @@ import org.jspecify.annotations.Nullable;
  * <ol>
  *   <li>A token is released only with its last guard. An acquire in flight counts as a guard,
  *       because it may have been answered with that token.
- *   <li>An acquire waits for a release in flight, which would end the hold that it renews.
+ *   <li>An acquire waits for a guard's release in flight, which would end the hold that it renews.
+ *   <li>The terms of a bare token are unknown, so no acquire waits for its release beforehand. One
+ *       that is granted the token meanwhile waits for the release then, and asks again.
  * </ol>
  */
 final class Owners {
@@ -34,7 +38,7 @@ final class Owners {
    * Counts an acquire as in flight until {@link Entry#endAcquire}. A claim without an owner shares
    * its entry with nobody.
    */
-  static Entry beginAcquire(Claim claim) throws InterruptedException {
+  static Flight beginAcquire(Claim claim) throws InterruptedException {
     Claim.Terms terms = claim.terms();
     LOCK.lock();
     try {
@@ -48,35 +52,34 @@ final class Owners {
       if (!terms.owner().isEmpty()) {
         ENTRIES.put(terms, entry);
       }
-      entry.acquires++;
-      return entry;
+      Flight flight = new Flight(entry);
+      entry.acquires.add(flight);
+      return flight;
     } finally {
       LOCK.unlock();
     }
   }
 
-  /**
-   * Runs the release of a bare token. Its guards are lost first, and so are those that get it
-   * meanwhile.
-   */
+  /** Runs the release of a bare token. Its guards are lost first. */
   static void revoke(String token, Runnable release) {
     locked(() -> REVOKING.add(token));
     try {
-      loseGuardsOf(token);
+      for (Entry entry : locked(() -> List.copyOf(ENTRIES.values()))) {
+        locked(() -> entry.leasesWith(token)).forEach(Owners::loseRevoked);
+      }
       release.run();
     } finally {
-      loseGuardsOf(token);
-      locked(() -> REVOKING.remove(token));
+      LOCK.lock();
+      try {
+        REVOKING.remove(token);
+        for (Entry entry : ENTRIES.values()) {
+          entry.acquires.forEach(flight -> flight.revoked.add(token));
+        }
+        RELEASED.signalAll();
+      } finally {
+        LOCK.unlock();
+      }
     }
-  }
-
-  private static void loseGuardsOf(String token) {
-    List<Lease> lost = new ArrayList<>();
-    for (Entry entry : locked(() -> List.copyOf(ENTRIES.values()))) {
-      locked(() -> entry.acquires > 0 && entry.revoked.add(token));
-      lost.addAll(locked(() -> entry.leasesWith(token)));
-    }
-    lost.forEach(Owners::loseRevoked);
   }
 
   private static void loseRevoked(Lease lease) {
@@ -92,17 +95,49 @@ final class Owners {
     }
   }
 
+  /** One acquire in flight. */
+  static final class Flight {
+    final Entry entry;
+
+    /** Bare tokens whose release has ended since this acquire began to ask. */
+    private final Set<String> revoked = new HashSet<>();
+
+    private Flight(Entry entry) {
+      this.entry = entry;
+    }
+
+    /** Whether a release of this bare token has overlapped with the acquire, answered or not. */
+    boolean isRevoked(String token) {
+      return locked(() -> revoked.contains(token) || REVOKING.contains(token));
+    }
+
+    /** Waits until no release of the token is in flight, so that the acquire can ask again. */
+    void awaitRelease(String token, long deadlineMs) throws InterruptedException {
+      LOCK.lock();
+      try {
+        while (REVOKING.contains(token) && Clock.nowMs() < deadlineMs) {
+          var _ = RELEASED.await(deadlineMs - Clock.nowMs(), MILLISECONDS);
+        }
+        if (Clock.nowMs() >= deadlineMs) {
+          throw new UnavailableException("a release of the lock has used up the time: try again");
+        }
+        revoked.clear();
+      } finally {
+        LOCK.unlock();
+      }
+    }
+  }
+
   /** The guards, acquires and releases of one owner with one set of terms. */
   static final class Entry {
     private final Claim.Terms terms;
     private final List<Lease> leases = new ArrayList<>();
+    private final List<Flight> acquires = new ArrayList<>();
     private final Set<String> kept = new HashSet<>();
-    private final Set<String> revoked = new HashSet<>();
 
     /** Releases that wait for the acquires in flight, by token. */
     private final Map<String, Runnable> putOff = new HashMap<>();
 
-    private int acquires;
     private int releases;
 
     private Entry(Claim.Terms terms) {
@@ -113,29 +148,24 @@ final class Owners {
       return locked(() -> List.copyOf(leases)).stream().anyMatch(Lease::isHeld);
     }
 
-    /** Whether the release of this bare token has overlapped with the acquires in flight. */
-    boolean isRevoked(String token) {
-      return locked(() -> revoked.contains(token) || REVOKING.contains(token));
-    }
-
     /** {@code grant} is null if the acquire has failed, and {@code lease} also for a bare token. */
-    void endAcquire(@Nullable Grant grant, @Nullable Lease lease) {
+    void endAcquire(Flight flight, @Nullable Grant grant, @Nullable Lease lease) {
       List<Runnable> due = new ArrayList<>();
       boolean isRevoked;
       LOCK.lock();
       try {
-        isRevoked = grant != null && isRevoked(grant.token());
+        isRevoked = grant != null && flight.isRevoked(grant.token());
         if (grant != null) {
           putOff.remove(grant.token());
         }
         if (lease != null) {
           leases.add(lease);
         }
-        if (--acquires == 0) {
+        acquires.remove(flight);
+        if (acquires.isEmpty()) {
           due.addAll(putOff.values());
           releases += due.size();
           putOff.clear();
-          revoked.clear();
         }
         removeIfUnused();
       } finally {
@@ -169,7 +199,7 @@ final class Owners {
             || leasesWith(token).stream().anyMatch(Lease::hasTimeLeft)) {
           return;
         }
-        if (acquires > 0) {
+        if (!acquires.isEmpty()) {
           putOff.put(token, release);
           return;
         }
@@ -201,7 +231,7 @@ final class Owners {
     }
 
     private void removeIfUnused() {
-      if (leases.isEmpty() && acquires == 0 && releases == 0) {
+      if (leases.isEmpty() && acquires.isEmpty() && releases == 0) {
         ENTRIES.remove(terms, this);
       }
     }
