@@ -18,6 +18,7 @@ const {
   judge,
   LIVEZ,
   namesOf,
+  RELEASE,
 } = require("./answers.js");
 const { clearTimeout, performance, setTimeout } = require("./builtins.js");
 const { afterReading, afterTurns, now } = require("./clock.js");
@@ -566,7 +567,28 @@ class Call {
     if (error.code === "not_holder" && this.#options.done) {
       return this.#takeNotHolder(attempt, error);
     }
+    if (error.code === "other_use" && this.#path === RELEASE) {
+      return this.#takeOtherUse(attempt, error);
+    }
     this.cancel(refusal(error, this.#name, this.#pool));
+  }
+
+  /**
+   * Repeats a release with the hold's use number. A chore must not, because the
+   * use with that number may have begun after its caller returned.
+   *
+   * @param {Try} attempt
+   * @param {NonNullable<Verdict["error"]>} error
+   */
+  #takeOtherUse({ address, body }, error) {
+    const { use_number, message } = error;
+    const isNumber = Number.isSafeInteger(use_number) && use_number >= 0;
+    const isNew = isNumber && use_number !== (body?.use_number ?? 0);
+    if (!isNew || this.#options.isChore) return this.cancel(refusal(error));
+    this.#options = { ...this.#options, body: { ...body, use_number } };
+    if (this.#timeLeft > 0) return this.#start(address);
+    this.#troubles.set(address, { trouble: harmless(message) });
+    this.#advance("at once");
   }
 
   /**

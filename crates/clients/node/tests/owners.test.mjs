@@ -12,6 +12,7 @@ import {
   node,
   program,
   proxy,
+  refusal,
   until,
 } from "./support.mjs";
 
@@ -57,6 +58,23 @@ describe("guards with one owner", { concurrency: true, ...limit }, () => {
     await assert.rejects(second, { name: "AbortError" });
     open();
     await until(() => isFree(name));
+  });
+
+  test("a release that was put off spares a later bare token", async (t) => {
+    const [name, stop] = [newName(), new AbortController()];
+    const { client, decided, open } = await delayed(t);
+    const first = await direct.lock(name, mine);
+    const second = client.lock(name, { ...mine, signal: stop.signal });
+    await decided();
+    await first.release();
+    const token = await direct.acquireAs(name, "me", { ttl: 600_000 });
+    stop.abort();
+    await assert.rejects(second, { name: "AbortError" });
+    open();
+    // This would wait for a release in flight, and then get a new token.
+    const third = await direct.lock(name, mine);
+    assert.equal(third.token, token);
+    await third.release();
   });
 
   const onLinux = { skip: process.platform !== "linux" };
@@ -181,6 +199,50 @@ describe("guards with one owner", { concurrency: true, ...limit }, () => {
     assert.equal(stdout, "true\n");
     assert.ok(await isFree(name));
   });
+});
+
+describe("a release after other_use", { concurrency: true, ...limit }, () => {
+  /** Its first releases get these use numbers, and the next is forwarded. */
+  async function refusing(t, numbers) {
+    const link = await proxy(t, (request, forward) =>
+      isRelease(request) && numbers.length > 0
+        ? refusal(forward, 409, {
+            code: "other_use",
+            use_number: numbers.shift(),
+          })
+        : forward(),
+    );
+    const releases = () =>
+      link.requests.filter(isRelease).map(({ body }) => JSON.parse(body));
+    return { client: new Client(link.url, patient), releases };
+  }
+
+  for (const [end, result] of [
+    ["done", "done"],
+    ["fail", "failed"],
+  ]) {
+    test(`has the number, and the result ${result}`, async (t) => {
+      const { client, releases } = await refusing(t, [7, 0]);
+      const terms = { schedule: "0 0 1 1 *", zone: "UTC" };
+      const lock = await client.lock(newName(), terms);
+      await lock[end]();
+      assert.deepEqual(
+        releases().map((body) => [body.use_number, body.result]),
+        [undefined, 7, 0].map((number) => [number, result]),
+      );
+    });
+  }
+
+  for (const number of [undefined, 7, -1, 1.5, "8", 2 ** 53]) {
+    test(`fails if 7 is followed by ${JSON.stringify(number)}`, async (t) => {
+      const { client, releases } = await refusing(t, [7, number]);
+      await assert.rejects(client.release(newName(), "0".repeat(32)), {
+        name: "RefusedError",
+        code: "other_use",
+      });
+      assert.equal(releases().length, 2);
+    });
+  }
 });
 
 describe("waiting for a lock", { concurrency: true, ...limit }, () => {
