@@ -14,7 +14,6 @@ use crate::guards::keep::{KEEP_MIN, keep};
 use crate::guards::timetable::Place;
 use crate::host::clock::Moment;
 use crate::host::log;
-use crate::tokens::crossings::Releasing;
 use crate::tokens::process::{Counted, RegisteredGuard};
 use crate::tokens::release::{release_as_done, release_with};
 use crate::tokens::renew::renew_by;
@@ -266,9 +265,7 @@ impl Hold {
             let _lost_in_any_case = self.release(FAILED).await;
             return Err(ReleaseError::NotHolder);
         }
-        let in_flight = self.begin_release();
         let reply = release_as_done(self.nodes(), &self.name, self.token.into(), self.silence(), valid_for).await;
-        drop(in_flight);
         let error = match reply.map(|reply| self.outcome_of_release(&reply)) {
             Ok(ReleaseOutcome::Released) => return Ok(()),
             Ok(ReleaseOutcome::NotHolder) => ReleaseError::NotHolder,
@@ -293,7 +290,6 @@ impl Hold {
             return Err(ReleaseError::NotHolder);
         }
         let result = result.or(FAILED.filter(|_| is_lost && self.is_run));
-        let _in_flight = self.begin_release();
         let reply = release_with(self.nodes(), &self.name, self.token.into(), result).await;
         match reply.map(|reply| self.outcome_of_release(&reply)) {
             // After a lost answer, "not holder" counts as released. This guard may know better.
@@ -305,11 +301,6 @@ impl Hold {
             }
             Err(error) => Err(error.into()),
         }
-    }
-
-    /// Counts a release as in flight, unless no acquire can get this token.
-    fn begin_release(&self) -> Option<Releasing> {
-        self.may_be_shared.then(|| Releasing::begin(self.token))
     }
 
     fn outcome_of_release(&self, reply: &Reply<ReleaseOutcome>) -> ReleaseOutcome {

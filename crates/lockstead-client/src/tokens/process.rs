@@ -7,6 +7,7 @@
 //! 2. No acquire with a request id begins while a guard's release for that id is in flight.
 //! 3. A release by the bare token is never put off. Every guard of that token is lost, also one whose grant crosses it.
 //! 4. A guard whose lease is over starts no release: another program with its request id may have the token by then.
+//! 5. A release that was put off is dropped if a bare token is acquired meanwhile, because it would end that use.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -61,6 +62,8 @@ struct Calls {
     releases: usize,
     /// Guards, and releases that are put off.
     users: usize,
+    /// A release is put off, and no acquire of a bare token has begun since.
+    is_release_owed: bool,
     /// A token that a guard has kept, since when, and for how long.
     kept: Option<(Secret, Moment, Duration)>,
 }
@@ -113,6 +116,8 @@ pub(crate) struct Registration {
 pub(crate) struct Counted {
     request: Repeatable,
     count: fn(&mut Calls) -> &mut usize,
+    /// Set for a release, which may cross the grant of a bare token.
+    releasing: Option<Releasing>,
 }
 
 /// Whether a token may be released now.
@@ -186,23 +191,27 @@ impl Registry {
 
     fn count(&mut self, request: &Repeatable, count: fn(&mut Calls) -> &mut usize) -> Counted {
         *count(self.calls.entry(request.clone()).or_default()) += 1;
-        Counted { request: request.clone(), count }
+        Counted { request: request.clone(), count, releasing: None }
     }
 
-    fn release(&mut self, request: &Repeatable, name: &str, token: &Secret) -> Release {
+    fn release(&mut self, request: &Repeatable, name: &str, token: Token) -> Release {
+        let secret = &Secret::from(token);
         let calls = self.calls.get(request);
         let shares_it = |guard: &RegisteredGuard| {
-            guard.acquire.repeatable.as_ref() == Some(request) && guard.token.as_ref() == Some(token)
+            guard.acquire.repeatable.as_ref() == Some(request) && guard.token.as_ref() == Some(secret)
         };
         let kept = calls.and_then(|calls| calls.kept.as_ref());
-        if kept.is_some_and(|(kept, since, length)| kept == token && Moment::now().since(*since) < *length)
+        if kept.is_some_and(|(kept, since, length)| kept == secret && Moment::now().since(*since) < *length)
             || self.holding(name).any(shares_it)
         {
             Release::NotAtAll
-        } else if calls.is_some_and(|calls| calls.acquires > 0) {
+        } else if let Some(calls) = self.calls.get_mut(request).filter(|calls| calls.acquires > 0) {
+            calls.is_release_owed = true;
             Release::Later
         } else {
-            Release::Now(self.count(request, |calls| &mut calls.releases))
+            let mut counted = self.count(request, |calls| &mut calls.releases);
+            counted.releasing = Some(Releasing::begin(token));
+            Release::Now(counted)
         }
     }
 
@@ -227,8 +236,11 @@ impl Repeatable {
         Some(Self { names, request_id })
     }
 
-    /// Waits for the releases in flight.
-    pub(crate) async fn until_released(&self) {
+    /// Drops the releases that are put off, and waits for those in flight.
+    pub(crate) async fn begin_bare_acquire(&self) {
+        if let Some(calls) = registry().calls.get_mut(self) {
+            calls.is_release_owed = false;
+        }
         until(|registry| (!registry.is_releasing(self)).then_some(())).await;
     }
 
@@ -249,7 +261,7 @@ impl Counted {
     /// Without that right the token is another guard's, or is released in the background once the acquires in flight have
     /// not brought it, unless the guard's `lease` is over by then.
     pub(crate) fn claim_release(self, nodes: &Nodes, name: &str, token: Token, lease: Lease) -> Option<Counted> {
-        let release = registry().release(&self.request, name, &token.into());
+        let release = registry().release(&self.request, name, token);
         match release {
             Release::Now(releasing) => return Some(releasing),
             Release::NotAtAll => {}
@@ -262,12 +274,14 @@ impl Counted {
 
     async fn release_later(self, nodes: Nodes, name: String, token: Token, lease: Lease) {
         let is_decided = |release: &Release| !matches!(release, Release::Later);
-        let release =
-            until(|registry| Some(registry.release(&self.request, &name, &token.into())).filter(is_decided)).await;
+        let decide = |registry: &mut Registry| {
+            let is_owed = registry.calls.get(&self.request).is_some_and(|calls| calls.is_release_owed);
+            if is_owed { registry.release(&self.request, &name, token) } else { Release::NotAtAll }
+        };
+        let release = until(|registry| Some(decide(registry)).filter(is_decided)).await;
         if let Release::Now(_releasing) = release
             && !lease.valid_for().is_zero()
         {
-            let _in_flight = Releasing::begin(token);
             let _left_to_expire = release_with(&nodes, &name, token.into(), None).await;
         }
     }

@@ -46,3 +46,23 @@ async fn an_acquire_fails_if_the_release_that_it_has_crossed_outlasts_it() {
     let acquired = client_with(&[&node.endpoint], Duration::from_secs(1)).lock("l").acquire_as("me").await;
     assert!(matches!(acquired, Err(AcquireError::Call(CallError::OutcomeUnknown { .. }))));
 }
+
+#[tokio::test]
+async fn a_release_that_was_put_off_does_not_end_a_later_use_of_the_bare_token() {
+    let grant = GRANT.replace("000102030405060708090a0b0c0d0e0f", &"c3".repeat(16));
+    let node = FakeNode::start(vec![say(200, &grant), Step::Hang]).await;
+    let lock = client(&[&node.endpoint]).lock("put-off").request_id(REQUEST_ID);
+    let guard = lock.acquire().await.unwrap();
+    let second = tokio::spawn(async move { lock.acquire().await });
+    until(|| node.hanging() > 0).await;
+    guard.release().await.unwrap();
+
+    let other = FakeNode::start_with_rule(move |_| say(200, &grant)).await;
+    let lock = client(&[&other.endpoint]).lock("put-off").request_id(REQUEST_ID);
+    lock.try_acquire().await.unwrap();
+    second.abort();
+    assert!(second.await.is_err());
+    // This waits for a release in flight.
+    lock.try_acquire().await.unwrap();
+    assert!(node.asked().iter().all(|asked| asked.target.ends_with("acquire")), "{:?}", node.asked());
+}
