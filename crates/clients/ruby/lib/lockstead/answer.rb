@@ -17,7 +17,7 @@ module Lockstead
       # After a restore nobody gets a lock for a while: that isn't somebody else who does the work.
       raise held(message) if code == 'done' || (code == 'held' && !hold_off_ms)
 
-      advice = ': this cluster is too old for a lock with an owner, so upgrade the nodes first' if refuses?('new_use')
+      advice = ': to use an owner with this client, upgrade the nodes first' if refuses?('new_use')
       raise Refused.new("#{message}#{advice}", code:)
     end
 
