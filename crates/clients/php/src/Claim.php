@@ -17,7 +17,7 @@ final class Claim
     /** An exclusive lock has one permit, and a shared one has any number. */
     public readonly int $limit;
 
-    public function __construct(public readonly ?string $owner, string $name, Sharing $sharing)
+    public function __construct(private readonly ?string $owner, string $name, Sharing $sharing)
     {
         $names = $sharing->names($name);
         sort($names, SORT_STRING);
