@@ -195,7 +195,7 @@ func (l *Lock) state() (time.Duration, LostReason) {
 // For a scheduled job it records neither a success nor a failure: see [Lock.Done] and [Lock.Fail].
 func (l *Lock) Release() error {
 	return l.release("", func(time.Duration) error {
-		return l.hold.explainLoss(l.hold.release())
+		return l.hold.explainLoss(l.hold.client.release(context.Background(), l.hold.name, l.hold.token))
 	})
 }
 
