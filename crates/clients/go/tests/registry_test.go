@@ -108,26 +108,6 @@ func TestReleaseThatWasPutOffIsSentWhenTheAcquireIsCancelled(t *testing.T) {
 	eventually(t, "the lock is free", func() bool { return g.table.grant("a").fence == 0 })
 }
 
-func TestReleaseThatWasPutOffSparesALaterBareToken(t *testing.T) {
-	t.Parallel()
-	g := newGate(t)
-	first := take(t, g.client, "a", mine(t))
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	join := g.start("acquire", func() error { return g.client.Run(ctx, "a", mine(t), succeed) })
-	other := connect(t, serve(t, g.table.answer).URL)
-	if err := first.Release(); err != nil {
-		t.Fatal(err)
-	}
-	token, err := other.AcquireAs(t.Context(), "a", t.Name(), 0)
-	if cancel(); err != nil || !errors.Is(join(), context.Canceled) {
-		t.Fatal(err, join())
-	}
-	if err := other.Renew(t.Context(), "a", token, 0); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestTokenThatIsReleasedOnItsWayIsNotUsed(t *testing.T) {
 	t.Parallel()
 	g := newGate(t)

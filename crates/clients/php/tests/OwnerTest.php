@@ -143,6 +143,13 @@ final class OwnerTest extends TestCase
         }
     }
 
+    public function testAReleaseThatWasPutOffDoesNotEndTheUseOfALaterBareToken(): void
+    {
+        $handler = '$first->release(); echo $client->acquireAs($name, "me") === $first->token ? "same" : "new"; exit;';
+        self::assertSame('same', $this->interrupt('acquire', [], $handler, '$take();'));
+        self::assertNotNull($this->client->get($this->name));
+    }
+
     public function testAReleaseThatWasPutOffIsNotSentAfterItsDeadline(): void
     {
         $sleep = 'Closure::bind(fn () => self::$current->slept += 86400, null, Lockstead\Clock::class)();';

@@ -54,6 +54,7 @@ class Debt(NamedTuple):
     send_late: Callable[[Release], Steps[None]]
     kept_until: float = -math.inf
     # Not after a guard of the token was lost or dropped: its work may go on, and the lock's `delay` protects that.
+    # Nor after a caller has got the bare token.
     is_owed: bool = True
 
 
@@ -97,6 +98,14 @@ def add(hold: Hold) -> None:
     hold.watchers.add(functools.partial(_ended, hold))
     for name in hold.terms.names:
         _table.add(name, hold)
+
+
+def join_bare(claim: Claim, token: str) -> None:
+    """Drops a release that was put off, because a caller without a guard gets the token."""
+    for entry in _table.change(min(claim.terms.names), lambda entries: _without_owing(entries, token)):
+        # Another thread may have just made it due, and not announced it yet.
+        if isinstance(entry, Release) and entry.hold and now() < entry.until:
+            claim.freed.add(entry.hold.token)
 
 
 def forget(hold: Hold) -> None:
@@ -200,8 +209,12 @@ def _settled(entries: Entries, sender: Hold | Claim) -> Entries:
 
 
 def _without_guard(entries: Entries, hold: Hold) -> Entries:
-    debts = _debts(entries, hold.token) if hold in entries else []
-    return entries.difference([hold], debts).union(debt._replace(is_owed=False) for debt in debts)
+    return _without_owing(entries - {hold}, hold.token) if hold in entries else entries
+
+
+def _without_owing(entries: Entries, token: str) -> Entries:
+    debts = _debts(entries, token)
+    return entries.difference(debts).union(debt._replace(is_owed=False) for debt in debts)
 
 
 def _debts(entries: Entries, token: str) -> list[Debt]:
