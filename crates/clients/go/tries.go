@@ -364,7 +364,7 @@ func (t *tries) settle(ctx context.Context, x *try) bool {
 		if mayGoOn {
 			t.begin(ctx, x.node, false)
 		}
-	case t.mayEndOtherUse && x.namesOtherUse():
+	case t.mayEndOtherUse && x.err.useNumber != nil:
 		body := t.body.(byToken)
 		body.useNumber = *x.err.useNumber
 		t.body = body

@@ -80,10 +80,4 @@ func (x *try) contextAndCancel() (context.Context, context.CancelCauseFunc) {
 	return ctx, cancel
 }
 
-// namesOtherUse says whether a release was refused with a use number that is worth a repeat.
-func (x *try) namesOtherUse() bool {
-	sent, isByToken := x.body.(byToken)
-	return isByToken && x.err.useNumber != nil && *x.err.useNumber != sent.useNumber
-}
-
 func (x *try) isVerifyingHint() bool { return x.node.isHint && x.isGreeting() }

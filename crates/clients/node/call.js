@@ -582,9 +582,8 @@ class Call {
    */
   #takeOtherUse({ address, body }, error) {
     const { use_number, message } = error;
-    const isNumber = Number.isSafeInteger(use_number) && use_number >= 0;
-    const isNew = isNumber && use_number !== (body?.use_number ?? 0);
-    if (!isNew || this.#options.isChore) return this.cancel(refusal(error));
+    const mayRepeat = typeof use_number === "number" && !this.#options.isChore;
+    if (!mayRepeat) return this.cancel(refusal(error));
     this.#options = { ...this.#options, body: { ...body, use_number } };
     if (this.#timeLeft > 0) return this.#start(address);
     this.#troubles.set(address, { trouble: harmless(message) });

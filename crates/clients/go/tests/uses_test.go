@@ -68,22 +68,6 @@ func TestReleaseIsRepeatedWithTheUseNumberAndItsResult(t *testing.T) {
 	}
 }
 
-func TestReleaseFailsIfOtherUseHasNoUsableNumber(t *testing.T) {
-	t.Parallel()
-	for _, number := range []string{"null", "7", "-1", "1.5", `"8"`, "18446744073709551617"} {
-		var last atomic.Int64
-		client := refuseReleases(t, newCluster(), func(r call) any {
-			if last.Store(int64(r.UseNumber)); r.UseNumber == 0 {
-				return 7
-			}
-			return number
-		})
-		if err := client.Release(t.Context(), "a", "token"); !errors.Is(err, lockstead.ErrRefused) || last.Load() != 7 {
-			t.Errorf("%s: %v, after the number %d", number, err, last.Load())
-		}
-	}
-}
-
 func TestCancelledReleaseIsNotRepeatedAfterItHasReturned(t *testing.T) {
 	t.Parallel()
 	table, returned := newCluster(), make(chan struct{})

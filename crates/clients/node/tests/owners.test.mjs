@@ -60,23 +60,6 @@ describe("guards with one owner", { concurrency: true, ...limit }, () => {
     await until(() => isFree(name));
   });
 
-  test("a release that was put off spares a later bare token", async (t) => {
-    const [name, stop] = [newName(), new AbortController()];
-    const { client, decided, open } = await delayed(t);
-    const first = await direct.lock(name, mine);
-    const second = client.lock(name, { ...mine, signal: stop.signal });
-    await decided();
-    await first.release();
-    const token = await direct.acquireAs(name, "me", { ttl: 600_000 });
-    stop.abort();
-    await assert.rejects(second, { name: "AbortError" });
-    open();
-    // This would wait for a release in flight, and then get a new token.
-    const third = await direct.lock(name, mine);
-    assert.equal(third.token, token);
-    await third.release();
-  });
-
   const onLinux = { skip: process.platform !== "linux" };
   test("a release that was put off ends with a suspend", onLinux, async () => {
     const name = newName();
@@ -230,17 +213,6 @@ describe("a release after other_use", { concurrency: true, ...limit }, () => {
         releases().map((body) => [body.use_number, body.result]),
         [undefined, 7, 0].map((number) => [number, result]),
       );
-    });
-  }
-
-  for (const number of [undefined, 7, -1, 1.5, "8", 2 ** 53]) {
-    test(`fails if 7 is followed by ${JSON.stringify(number)}`, async (t) => {
-      const { client, releases } = await refusing(t, [7, number]);
-      await assert.rejects(client.release(newName(), "0".repeat(32)), {
-        name: "RefusedError",
-        code: "other_use",
-      });
-      assert.equal(releases().length, 2);
     });
   }
 });

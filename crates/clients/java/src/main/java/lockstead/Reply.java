@@ -77,12 +77,6 @@ record Reply(Node node, long sentMs, Kind kind, Json body, String message) {
     return code().equals(code);
   }
 
-  /** The hold's use number, if this is {@code other_use} and names one. Otherwise negative. */
-  long useNumber() {
-    Object number = is("other_use") ? body.get("use_number") : null;
-    return number instanceof Integer || number instanceof Long ? body.number("use_number") : -1;
-  }
-
   /**
    * Until when a grant or a renewal can be counted on. The margin is for clocks that run at other
    * rates.

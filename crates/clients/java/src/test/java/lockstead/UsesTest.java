@@ -138,16 +138,6 @@ class UsesTest {
     assertTrue(releases.stream().allMatch(request -> request.string("result").equals(result)));
   }
 
-  @ParameterizedTest
-  @ValueSource(strings = {"null", "7", "-1", "1.5", "\"8\"", "18446744073709551617"})
-  void aNumberThatIsOfNoUseEndsTheRelease(String number) {
-    onRelease = request -> otherUse(request.has("use_number") ? number : "7");
-    RefusedException refused =
-        assertThrows(RefusedException.class, () -> client.release("a", token));
-    assertEquals("other_use", refused.code());
-    assertEquals(7, releases.getLast().get("use_number"));
-  }
-
   @Test
   void aGrantThatHasCrossedAFailedReleaseLeavesALaterUseAlone() throws Exception {
     beforeGrant =
