@@ -4,13 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use lockstead_api::{JobResult, Secret};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use crate::acquire::leftovers::Leftovers;
-use crate::tokens::release::release_first_use;
+use crate::http::batch_reply::Kind;
+use crate::http::exchange::Call;
+use crate::tries::json::plan;
 use crate::tries::nodes::Nodes;
+use crate::tries::transport::Plan;
 use crate::types::error::CallError;
 
 const CHORES_MAX: usize = 10_000;
@@ -23,7 +25,8 @@ const AGE_MAX: Duration = Duration::from_hours(1);
 
 pub(crate) enum Chore {
     Cancel(Box<Leftovers>),
-    Release { name: String, token: Secret, result: Option<(JobResult, Option<u8>)> },
+    /// It stays the same even after `other_use`, whose number may be that of a later caller.
+    Release(Call),
 }
 
 /// The bounds on the chores of one client. Each chore is a task, which ends with its runtime.
@@ -62,7 +65,9 @@ impl Chore {
     async fn try_once(&self, nodes: &Nodes) -> Result<(), CallError> {
         match self {
             Self::Cancel(leftovers) => leftovers.remove(nodes).await,
-            Self::Release { name, token, result } => release_first_use(nodes, name, token.clone(), *result).await,
+            Self::Release(call) => {
+                nodes.tries().until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(call) }).await.map(drop)
+            }
         }
     }
 }

@@ -2,16 +2,13 @@
 
 use std::time::Duration;
 
-use hyper::StatusCode;
 use lockstead_api::{
     CallerAnswer, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH, ROTATE_KEY_PATH,
     RevokeKeyBody, RotateKeyBody, Secret, WHOAMI_PATH, key_hash, key_hash_hex,
 };
-use serde::Serialize;
 
 use crate::calls::client::Client;
 use crate::host::random;
-use crate::tries::json::{plan, post, read, refused};
 use crate::types::error::CallError;
 use crate::types::outcome::Reply;
 use crate::types::request::unsigned_ms;
@@ -51,7 +48,7 @@ impl Client {
             expires_in_ms: new.expires_in.map(unsigned_ms),
             locks_max: new.locks_max,
         };
-        self.change_key(NEW_KEY_PATH, &body).await
+        self.post_to::<KeyAnswer>(NEW_KEY_PATH, &body).await.map(drop)
     }
 
     /// Gives a key a new secret. The old one is taken for `overlap` more.
@@ -70,7 +67,7 @@ impl Client {
     pub async fn rotate_key_to(&self, name: &str, secret: &Secret, overlap: Duration) -> Result<(), CallError> {
         let sha256 = key_hash_hex(key_hash(secret.as_str()));
         let body = RotateKeyBody { key: name.to_owned(), sha256, overlap_ms: Some(unsigned_ms(overlap)) };
-        self.change_key(ROTATE_KEY_PATH, &body).await
+        self.post_to::<KeyAnswer>(ROTATE_KEY_PATH, &body).await.map(drop)
     }
 
     /// Revokes a key: afterwards no lock is taken or renewed with it.
@@ -78,7 +75,7 @@ impl Client {
     /// # Errors
     /// [`CallError`]. If the outcome is unknown, do it again.
     pub async fn revoke_key(&self, name: &str) -> Result<(), CallError> {
-        self.change_key(REVOKE_KEY_PATH, &RevokeKeyBody { key: name.to_owned() }).await
+        self.post_to::<KeyAnswer>(REVOKE_KEY_PATH, &RevokeKeyBody { key: name.to_owned() }).await.map(drop)
     }
 
     /// All keys but those that were revoked.
@@ -95,14 +92,5 @@ impl Client {
     /// [`CallError`], never an unknown outcome.
     pub async fn whoami(&self) -> Result<Reply<CallerAnswer>, CallError> {
         self.nodes.ask(WHOAMI_PATH, &[]).await
-    }
-
-    async fn change_key(&self, path: &'static str, body: &impl Serialize) -> Result<(), CallError> {
-        let call = post::<KeyAnswer>(path, body);
-        let decided = self.nodes.tries().until_decided(|_| plan(&call)).await?;
-        match decided.response.status {
-            StatusCode::OK => read::<KeyAnswer>(&decided).map(drop),
-            _ => Err(refused(&decided)),
-        }
     }
 }

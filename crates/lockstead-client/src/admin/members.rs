@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use lockstead_api::{
     AddMemberBody, AddressesBody, DEMOTE_PATH, EndHoldOffBody, HOLD_OFF_END_PATH, LEADER_PATH, LeaderBody, MEMBER_PATH,
     MEMBERS_PATH, MemberAnswer, MemberChange, MemberRequest, PROMOTE_PATH, TermsBody,
@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use crate::calls::client::Client;
 use crate::http::exchange::Call;
-use crate::tries::json::{read, refused};
+use crate::tries::json::reply_of;
 use crate::tries::series::Copies;
 use crate::tries::transport::{Plan, Queueing};
 use crate::tries::verdict::is_json;
@@ -34,11 +34,7 @@ impl Client {
             let wait = wait.saturating_sub(waited);
             Plan { call: call(request, wait), wait, kind: None, queueing: Queueing::No }
         };
-        let decided = tries.until_decided(plan).await?;
-        match decided.response.status {
-            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
-            _ => Err(refused(&decided)),
-        }
+        reply_of(tries.until_decided(plan).await?)
     }
 }
 

@@ -1,10 +1,9 @@
 //! Calls about the level of a cluster.
 
-use hyper::StatusCode;
 use lockstead_api::{FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
 
 use crate::calls::client::Client;
-use crate::tries::json::{plan, post, read, refused};
+use crate::tries::json::{plan, post, reply_of};
 use crate::types::error::CallError;
 use crate::types::outcome::Reply;
 
@@ -23,10 +22,6 @@ impl Client {
     /// [`CallError`]. A refusal with `node_unreachable` names the members that are down or too old.
     pub async fn finish_upgrade(&self) -> Result<Reply<FinishUpgradeAnswer>, CallError> {
         let call = post::<FinishUpgradeAnswer>(UPGRADE_FINISH_PATH, &serde_json::Map::new());
-        let decided = self.nodes.tries_of_a_long_call().until_decided(|_| plan(&call)).await?;
-        match decided.response.status {
-            StatusCode::OK => Ok(Reply { outcome: read(&decided)?, body: decided.response.body }),
-            _ => Err(refused(&decided)),
-        }
+        reply_of(self.nodes.tries_of_a_long_call().until_decided(|_| plan(&call)).await?)
     }
 }

@@ -79,7 +79,7 @@ impl Guard {
         let loose = (acquire.user == User::Caller).then(|| Loose::new(acquire.caller, granted.answer.fence.0));
         let shared = acquire.repeatable.as_ref().map(Repeatable::begin_use);
         let standing = Standing::new(granted.lease, Arc::clone(&acquire.nodes.router));
-        let token = shared.is_some().then(|| granted.answer.token.into());
+        let token = shared.is_some().then_some(granted.answer.token);
         let registration = RegisteredGuard { acquire, token, standing }.register(Some(granted));
         let hold = Hold::new(Arc::clone(&registration.guard), Arc::clone(&guards.turns), request, granted, period);
         let keeper = Keeper::Cluster(Renewing::begin(&guards.renewers, hold, shared));

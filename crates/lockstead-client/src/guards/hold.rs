@@ -15,7 +15,7 @@ use crate::guards::timetable::Place;
 use crate::host::clock::Moment;
 use crate::host::log;
 use crate::tokens::process::{Counted, RegisteredGuard};
-use crate::tokens::release::{release_as_done, release_with};
+use crate::tokens::release::{release_as_done, release_call, release_with};
 use crate::tokens::renew::renew_by;
 use crate::tokens::standing::{LostReason, Standing};
 use crate::tries::nodes::Nodes;
@@ -214,7 +214,7 @@ impl Hold {
             // Another program may count on the token by now.
             (Some(_), _) if self.is_lost() => return Err(ReleaseError::NotHolder),
             (Some(shared), End::Keep(length)) => {
-                shared.keep(&self.token.into(), self.left_of(length));
+                shared.keep(self.token, self.left_of(length));
                 Some(shared)
             }
             (Some(shared), _) => match shared.claim_release(self.nodes(), &self.name, self.token, lease) {
@@ -314,7 +314,7 @@ impl Hold {
     fn release_later(&self, result: Option<(JobResult, Option<u8>)>) {
         let is_over = matches!(self.standing().known_reason(), Some(LostReason::NotHolder | LostReason::WrongCluster));
         if !is_over && !self.may_be_shared {
-            Chore::Release { name: self.name.clone(), token: self.token.into(), result }
+            Chore::Release(release_call(&self.name, &self.token.into(), result, None))
                 .start(&self.turns.chores, self.nodes());
         }
     }

@@ -1,9 +1,9 @@
 //! The calls that [`renew`] and [`release`] a token, and what this process knows about its tokens.
 //!
-//! Several clients can have one token. So [`process`] knows the [`standing`] of all guards, and [`crossings`] all
-//! releases in flight.
+//! Several clients can have one token. So [`process`] knows the [`standing`] of all guards, and the releases that a grant
+//! may cross.
 
-pub(crate) mod crossings;
+mod crossings;
 pub(crate) mod own_holds;
 pub(crate) mod process;
 pub(crate) mod release;

@@ -25,12 +25,12 @@ use tokio::task;
 
 use crate::host::clock::Moment;
 use crate::host::process::PerProcess;
-use crate::tokens::crossings::{Releasing, is_crossed};
+use crate::tokens::crossings::Releases;
 use crate::tokens::release::release_with;
 use crate::tokens::standing::{LostReason, Standing};
 use crate::tries::nodes::Nodes;
 use crate::types::lease::Lease;
-use crate::types::outcome::Granted;
+use crate::types::outcome::{Checkpoint, Granted};
 use crate::types::request::Acquire;
 use crate::types::terms::AcquireTerms;
 
@@ -47,6 +47,7 @@ struct Registry {
     hasher: RandomState,
     /// Only for request ids that are in use.
     calls: HashMap<Repeatable, Calls>,
+    releases: Releases,
 }
 
 /// A request that gets the same token each time: its names in order, and the caller's request id.
@@ -65,7 +66,7 @@ struct Calls {
     /// A release is put off, and no acquire of a bare token has begun since.
     is_release_owed: bool,
     /// A token that a guard has kept, since when, and for how long.
-    kept: Option<(Secret, Moment, Duration)>,
+    kept: Option<(Token, Moment, Duration)>,
 }
 
 /// The task that takes a lock, or its thread if it is in no task.
@@ -101,7 +102,7 @@ pub(crate) struct GuardRequest {
 pub(crate) struct RegisteredGuard {
     pub(crate) acquire: GuardRequest,
     /// `None` unless the caller has chosen the request id: only then can others have the token.
-    pub(crate) token: Option<Secret>,
+    pub(crate) token: Option<Token>,
     pub(crate) standing: Standing,
 }
 
@@ -111,6 +112,9 @@ pub(crate) struct Registration {
     number: u64,
     pub(crate) guard: Arc<RegisteredGuard>,
 }
+
+/// Counts a release of this token as in flight until it is dropped.
+pub(crate) struct Releasing(Token);
 
 /// Counts a use of a request id until it is dropped.
 pub(crate) struct Counted {
@@ -160,12 +164,29 @@ pub(crate) fn is_in_its_own_way(request: &GuardRequest, name: &str) -> bool {
 
 /// Begins a release by the bare token, which ends the guards of that token. `None` if the text is no token.
 pub(crate) fn begin_bare_release(name: &str, token: &Secret) -> Option<Releasing> {
-    // This comes first, so that a guard that registers after the search sees it.
-    let releasing = Releasing::begin(Token::parse(token.as_str())?);
-    for guard in registry().holding(name).filter(|guard| guard.token.as_ref() == Some(token)) {
+    let token = Token::parse(token.as_str())?;
+    let mut registry = registry();
+    for guard in registry.holding(name).filter(|guard| guard.token == Some(token)) {
         guard.standing.end(LostReason::NotHolder);
     }
-    Some(releasing)
+    registry.releases.begin(token);
+    Some(Releasing(token))
+}
+
+pub(crate) fn checkpoint() -> Checkpoint {
+    registry().releases.checkpoint()
+}
+
+/// Whether a release has crossed the grant since its checkpoint, which then moves to the present.
+pub(crate) fn is_crossed(granted: &mut Granted) -> bool {
+    let Some(checked) = &mut granted.checked else { return false };
+    let releases = &registry().releases;
+    releases.has_crossed(granted.answer.token, std::mem::replace(checked, releases.checkpoint()))
+}
+
+/// Waits until no release of the token is in flight.
+pub(crate) async fn until_released(token: Token) {
+    until(|registry| (!registry.releases.is_in_flight(token)).then_some(())).await;
 }
 
 impl GuardRequest {
@@ -195,13 +216,11 @@ impl Registry {
     }
 
     fn release(&mut self, request: &Repeatable, name: &str, token: Token) -> Release {
-        let secret = &Secret::from(token);
         let calls = self.calls.get(request);
-        let shares_it = |guard: &RegisteredGuard| {
-            guard.acquire.repeatable.as_ref() == Some(request) && guard.token.as_ref() == Some(secret)
-        };
+        let shares_it =
+            |guard: &RegisteredGuard| guard.acquire.repeatable.as_ref() == Some(request) && guard.token == Some(token);
         let kept = calls.and_then(|calls| calls.kept.as_ref());
-        if kept.is_some_and(|(kept, since, length)| kept == secret && Moment::now().since(*since) < *length)
+        if kept.is_some_and(|(kept, since, length)| *kept == token && Moment::now().since(*since) < *length)
             || self.holding(name).any(shares_it)
         {
             Release::NotAtAll
@@ -210,7 +229,8 @@ impl Registry {
             Release::Later
         } else {
             let mut counted = self.count(request, |calls| &mut calls.releases);
-            counted.releasing = Some(Releasing::begin(token));
+            self.releases.begin(token);
+            counted.releasing = Some(Releasing(token));
             Release::Now(counted)
         }
     }
@@ -287,9 +307,9 @@ impl Counted {
     }
 
     /// Notes that the other guards of a token must not release it for this long.
-    pub(crate) fn keep(&self, token: &Secret, length: Duration) {
+    pub(crate) fn keep(&self, token: Token, length: Duration) {
         if let Some(calls) = registry().calls.get_mut(&self.request) {
-            calls.kept = Some((token.clone(), Moment::now(), length));
+            calls.kept = Some((token, Moment::now(), length));
         }
     }
 }
@@ -308,6 +328,13 @@ impl Drop for Counted {
     }
 }
 
+impl Drop for Releasing {
+    fn drop(&mut self) {
+        registry().releases.end(self.0);
+        CALL_ENDED.notify_waiters();
+    }
+}
+
 impl Caller {
     pub(crate) fn current() -> Self {
         task::try_id().map_or_else(|| Self::Thread(thread::current().id()), Self::Task)
@@ -321,7 +348,9 @@ impl RegisteredGuard {
         let mut registry = registry();
         let number = registry.next_number;
         registry.next_number += 1;
-        if grant.is_some_and(|&Granted { ref answer, mut checked, .. }| is_crossed(answer.token, &mut checked)) {
+        if let Some(Granted { answer, checked: Some(checked), .. }) = grant
+            && registry.releases.has_crossed(answer.token, *checked)
+        {
             guard.standing.end(LostReason::NotHolder);
         }
         for name in &guard.acquire.names {

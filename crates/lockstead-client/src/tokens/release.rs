@@ -11,12 +11,15 @@ use lockstead_api::{ErrorBody, ErrorCode, JobResult, RELEASE_PATH, ReleaseAnswer
 
 use crate::http::batch_reply::Kind;
 use crate::http::exchange::Call;
-use crate::tries::json::{not_holder, plan, post, read, refused};
+use crate::tries::json::{not_holder, plan, post, read};
 use crate::tries::nodes::Nodes;
 use crate::tries::series::{Decided, Tries};
 use crate::tries::transport::Plan;
 use crate::types::error::CallError;
 use crate::types::outcome::{ReleaseOutcome, Reply};
+
+/// The result of a run, and perhaps its exit code.
+type RunEnd = (JobResult, Option<u8>);
 
 /// A future is compiled in each crate that polls it. Boxed, the frequent calls are compiled and optimised here.
 #[inline(never)]
@@ -24,19 +27,14 @@ pub(crate) fn release_with<'a>(
     nodes: &'a Nodes,
     name: &'a str,
     token: Secret,
-    result: Option<(JobResult, Option<u8>)>,
+    result: Option<RunEnd>,
 ) -> BoxFuture<'a, Result<Reply<ReleaseOutcome>, CallError>> {
     Box::pin(async move {
         let mut tries = nodes.tries();
         let call = |use_number| release_call(name, &token, result, use_number);
         let decided = until_use_is_named(&mut tries, Some(Kind::Release), call).await?;
-        let outcome = match decided.response.status {
-            StatusCode::OK => ReleaseOutcome::Released,
-            StatusCode::CONFLICT if tries.outcome_was_unknown() => not_holder(&decided, ReleaseOutcome::Released)?,
-            StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
-            _ => return Err(refused(&decided)),
-        };
-        Ok(Reply { outcome, body: decided.response.body })
+        let if_gone = if tries.outcome_was_unknown() { ReleaseOutcome::Released } else { ReleaseOutcome::NotHolder };
+        release_reply(decided, if_gone)
     })
 }
 
@@ -51,24 +49,7 @@ pub(crate) async fn release_as_done(
 ) -> Result<Reply<ReleaseOutcome>, CallError> {
     let mut tries = Tries::of_a_renewal(nodes.transport(), silence, time_left);
     let call = |use_number| release_call(name, &token, Some((JobResult::Done, None)), use_number);
-    let decided = until_use_is_named(&mut tries, None, call).await?;
-    let outcome = match decided.response.status {
-        StatusCode::OK => ReleaseOutcome::Released,
-        StatusCode::CONFLICT => not_holder(&decided, ReleaseOutcome::NotHolder)?,
-        _ => return Err(refused(&decided)),
-    };
-    Ok(Reply { outcome, body: decided.response.body })
-}
-
-/// The release of the background, which ends no hold that was acquired again. Any decision is final.
-pub(crate) async fn release_first_use(
-    nodes: &Nodes,
-    name: &str,
-    token: Secret,
-    result: Option<(JobResult, Option<u8>)>,
-) -> Result<(), CallError> {
-    let call = release_call(name, &token, result, None);
-    nodes.tries().until_decided(|_| Plan { kind: Some(Kind::Release), ..plan(&call) }).await.map(drop)
+    release_reply(until_use_is_named(&mut tries, None, call).await?, ReleaseOutcome::NotHolder)
 }
 
 /// Sends the release that `call` makes for a use number, until the decision is not `other_use`. With a `kind`, the release
@@ -100,9 +81,15 @@ fn other_use_number(decided: &Decided) -> Option<u64> {
     error.use_number.filter(|_| error.code == ErrorCode::OtherUse)
 }
 
-fn release_call(name: &str, token: &Secret, result: Option<(JobResult, Option<u8>)>, use_number: Option<u64>) -> Call {
+pub(crate) fn release_call(name: &str, token: &Secret, result: Option<RunEnd>, use_number: Option<u64>) -> Call {
     let mut body = ReleaseRequest::new(name, token.clone(), result.map(|(result, _)| result));
     body.exit_code = result.and_then(|(_, exit_code)| exit_code);
     body.use_number = use_number;
     post::<ReleaseAnswer>(RELEASE_PATH, &body)
+}
+
+fn release_reply(decided: Decided, if_gone: ReleaseOutcome) -> Result<Reply<ReleaseOutcome>, CallError> {
+    let is_released = decided.response.status == StatusCode::OK;
+    let outcome = if is_released { ReleaseOutcome::Released } else { not_holder(&decided, if_gone)? };
+    Ok(Reply { outcome, body: decided.response.body })
 }

@@ -127,15 +127,6 @@ impl CallError {
         matches!(self, Self::BadRequest(refusal) if refusal.body.error.field.as_deref() == Some(field))
     }
 
-    /// The refusal of a node that doesn't know `new_use`, as a newer node at that level would give it.
-    pub(crate) fn with_upgrade_advice(mut self) -> Self {
-        if let Self::BadRequest(Refusal { body, .. }) = &mut self {
-            let message = "an owner or a request ID needs newer nodes: upgrade the nodes first, and run `lockstead upgrade finish`";
-            *body = ErrorBody::new(ErrorCode::NeedsUpgrade, message);
-        }
-        self
-    }
-
     /// Whether no node has answered, so that the same call may succeed later.
     pub(crate) fn is_unanswered(&self) -> bool {
         match self {
@@ -170,7 +161,11 @@ impl CallError {
 
     /// A request that is not sent because its options don't go together, refused as a node would refuse it.
     pub(crate) fn wrong(why: &str) -> Self {
-        let body = ErrorBody::new(ErrorCode::InvalidField, why);
+        Self::refusal(ErrorCode::InvalidField, why)
+    }
+
+    pub(crate) fn refusal(code: ErrorCode, why: &str) -> Self {
+        let body = ErrorBody::new(code, why);
         let raw = serde_json::to_vec(&body).unwrap_or_default().into();
         Self::BadRequest(Refusal { status: body.http_status(), body, raw })
     }
