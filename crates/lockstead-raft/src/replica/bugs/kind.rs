@@ -57,9 +57,11 @@ pub(crate) enum Bug {
     RenewalMovesSnapshot,
     /// A release ends a hold at once, although steps still work under it.
     ReleaseIgnoresSteps,
+    /// A release ends a hold whichever use number it names, so a late one ends the next use.
+    ReleaseIgnoresUse,
 }
 
-pub(crate) const NAMED: [(&str, Bug); 25] = [
+pub(crate) const NAMED: [(&str, Bug); 26] = [
     ("follower-expires", Bug::FollowerExpires),
     ("lease-restarts", Bug::LeaseRestarts),
     ("stale-denial", Bug::StaleDenial),
@@ -85,6 +87,7 @@ pub(crate) const NAMED: [(&str, Bug); 25] = [
     ("poll-loses-place", Bug::PollLosesPlace),
     ("renewal-moves-snapshot", Bug::RenewalMovesSnapshot),
     ("release-ignores-steps", Bug::ReleaseIgnoresSteps),
+    ("release-ignores-use", Bug::ReleaseIgnoresUse),
 ];
 
 impl Bug {

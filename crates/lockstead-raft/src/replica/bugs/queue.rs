@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lockstead_core::jobs::RunResult;
-use lockstead_core::{Acquire, Caller, Extent, Hold, Op, Share, Terms};
+use lockstead_core::{Acquire, Caller, Extent, Hold, LockKey, Op, Share, StepChange, Terms};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -75,11 +75,22 @@ impl Relay {
             (Bug::DoubleSuccess, Op::Release(release)) => release.result = release.result.and(Some(RunResult::Failed)),
             (Bug::CancelEndsKept, Op::Cancel(cancel)) => cancel.except_fence = None,
             (Bug::PollLosesPlace, Op::Acquire(acquire)) => acquire.continued = false,
+            (Bug::ReleaseIgnoresUse, Op::Release(release)) => {
+                let present = self.use_number(&release.lock, |hold| Some(hold.token) == release.token);
+                release.use_number = present.unwrap_or(release.use_number);
+            }
+            (Bug::ReleaseIgnoresUse, Op::Step(lock, _, StepChange::Release(fence, named))) => {
+                *named = self.use_number(lock, |hold| hold.fence == *fence).unwrap_or(*named);
+            }
             (Bug::KeysOnArrival, _) if is_known(&request.by) => request.by = Caller::Trusted,
             (Bug::DeadWaiterGranted | Bug::WithdrawnProposed, _) => return self.detach(request, queue),
             _ => {}
         }
         request
+    }
+
+    fn use_number(&self, lock: &LockKey, is_meant: impl Fn(&Hold) -> bool) -> Option<u64> {
+        self.node.machine.with(|state| Some(state.table.holds(lock).iter().find(|hold| is_meant(hold))?.use_number))
     }
 
     /// Takes a further lock out of a pool if an earlier try of the request holds it.
