@@ -66,6 +66,9 @@ pub enum Rule {
     /// No hold ends before its live steps, unless a break says that they are dead. A released hold takes no new step, and
     /// ends with its last one.
     Steps,
+    /// No release ends a use that began after its call was over. Only an acquire changes a hold's use number, and only a
+    /// release with that number counts.
+    Uses,
     /// A hold has the terms that were asked for, a request gets one lock of a pool, and no answer promises more than its
     /// TTL.
     Terms,

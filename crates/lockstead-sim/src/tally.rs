@@ -71,9 +71,17 @@ pub(crate) enum Rare {
     NeedsUpgrade,
     UpgradeFinished,
     FinishInterrupted,
+    NewUseByRequestId,
+    UseNumberReset,
+    ReleaseRepeated,
+    LateReleaseRefused,
+    LateReleaseByFenceRefused,
+    LateReleaseAcrossTerms,
+    UseAfterRestart,
+    LateReleaseOfProgram,
 }
 
-const NAMED: [(Rare, &str); 66] = [
+const NAMED: [(Rare, &str); 74] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -140,6 +148,14 @@ const NAMED: [(Rare, &str); 66] = [
     (Rare::NeedsUpgrade, "a request refused until the upgrade is finished"),
     (Rare::UpgradeFinished, "an upgrade finished"),
     (Rare::FinishInterrupted, "a node lost while an upgrade was being finished"),
+    (Rare::NewUseByRequestId, "a new use by a request id, without an owner"),
+    (Rare::UseNumberReset, "a use number reset"),
+    (Rare::ReleaseRepeated, "a release repeated with the use number"),
+    (Rare::LateReleaseRefused, "a late release by token refused after a later use began"),
+    (Rare::LateReleaseByFenceRefused, "a late release by fence refused after a later use began"),
+    (Rare::LateReleaseAcrossTerms, "a late release refused by a later leader than that of the use"),
+    (Rare::UseAfterRestart, "a restarted program that got its hold back"),
+    (Rare::LateReleaseOfProgram, "a program's late release refused after a later use began"),
 ];
 
 /// How often each rare path was reached.

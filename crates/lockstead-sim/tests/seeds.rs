@@ -5,7 +5,7 @@
 
 use std::process::{Command, Output};
 
-use lockstead_sim::{Rule, Tally, run};
+use lockstead_sim::{PROGRAMS_EVERY, Rule, Tally, run};
 
 /// The most seeds that may be needed to find a planted bug.
 const SEEDS_PER_BUG: u64 = 60;
@@ -98,6 +98,7 @@ finds! {
     a_permit_too_many_is_found: "permit-too-many" breaks Terms,
     a_renewal_that_moves_the_snapshot_index_is_found: "renewal-moves-snapshot" breaks Agreement,
     a_release_that_ignores_steps_is_found: "release-ignores-steps" breaks Steps,
+    a_release_that_ignores_its_use_number_is_found: "release-ignores-use" breaks Uses,
 }
 
 /// The searches that take many seeds. `.ci/full` runs them.
@@ -115,6 +116,15 @@ mod slow {
             tally.add(&clean([seed]));
         }
         panic!("no seed has reached {:?}", tally.unreached());
+    }
+
+    /// The other clients find this bug under `Uses`, so `NoEarlyEnd` comes from a program.
+    #[test]
+    #[ignore = "needs many seeds"]
+    fn a_program_finds_a_release_that_ignores_its_use_number() {
+        let seeds = (1..=SEEDS_PER_BUG).map(|number| number * PROGRAMS_EVERY);
+        let mut violations = seeds.filter_map(|seed| run(seed, "release-ignores-use").violation);
+        assert!(violations.any(|violation| violation.rule == Rule::NoEarlyEnd));
     }
 
     finds! {

@@ -18,9 +18,17 @@ impl<T> History<T> {
         &self.0[self.0.len() - 1].1
     }
 
+    /// The value at the end of an entry.
+    pub(super) fn after(&self, index: u64) -> &T {
+        &self.0[self.position_after(index)].1
+    }
+
     /// Whether the value was like this at some moment from the end of entry `since` on.
     pub(super) fn was(&self, since: u64, is_so: impl Fn(&T) -> bool) -> bool {
-        let first = self.0.partition_point(|(index, _)| *index <= since) - 1;
-        self.0[first..].iter().any(|(_, value)| is_so(value))
+        self.0[self.position_after(since)..].iter().any(|(_, value)| is_so(value))
+    }
+
+    fn position_after(&self, index: u64) -> usize {
+        self.0.partition_point(|(brought_by, _)| *brought_by <= index) - 1
     }
 }

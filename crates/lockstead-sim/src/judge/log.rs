@@ -171,6 +171,7 @@ impl Judge {
         residue.delay_max_ms = residue.delay_max_ms.max(hold.delay_ms);
         self.log.done.extend(hold.done.then_some(hold.fence));
         self.note_totals(index, hold);
+        self.check_uses(index, hold, before.as_ref());
         self.check_steps(index, hold, before.as_ref());
         self.note_due_end(hold, before.as_ref());
         self.deadlines.note_stated(hold, before.as_ref());
@@ -231,6 +232,7 @@ impl Judge {
         describe(index, &hold, &format!("ends: {reason:?}"));
         self.note_totals(index, &hold);
         self.note_holders(index, &hold);
+        self.check_end_of_uses(index, &hold, reason);
         self.check_end(&hold);
         self.check_end_of_steps(index, &hold, reason);
         self.programs.note_end(&hold, reason);

@@ -10,6 +10,7 @@
 //! | `notes.rs` | pauses and sequence numbers with the grants, and with what operators have asked for |
 //! | `requests.rs` | each grant with the request that it is for, and with the other requests |
 //! | `steps.rs` | the end of each hold with its steps, and the steps with what clients have asked for |
+//! | `uses.rs` | each release of a hold with the uses that began after its call, and use numbers with the requests |
 //! | `claims.rs` | the times in which clients count on their locks, with each other and with the log |
 //! | `deadlines.rs` | each deadline in lease time with the true time that its client was promised |
 //! | `wall_clocks.rs` | cluster time with true time, while at most one clock is wrong |
@@ -41,6 +42,7 @@ mod step_replies;
 mod steps;
 mod swaps;
 mod tries;
+mod uses;
 mod wall_clocks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -60,7 +62,7 @@ use self::jobs::Jobs;
 use self::lineage::Inheritance;
 use self::notes::Notes;
 use self::programs::Programs;
-pub(crate) use self::programs::{Acquiring, Claimant, Ending, Intent, UseNumber};
+pub(crate) use self::programs::{Acquiring, Claimant, Ending, Intent, UseId};
 use self::quorums::Quorums;
 use self::reads::WatchEvent;
 pub(crate) use self::reads::Watching;
@@ -74,6 +76,7 @@ pub(crate) use self::steps::short_step;
 use self::swaps::Swaps;
 use self::tries::Tries;
 pub(crate) use self::tries::{TryEnd, TryNumber};
+use self::uses::Uses;
 use self::wall_clocks::WallClocks;
 use crate::plan::Plan;
 use crate::world::{Node, Start};
@@ -90,6 +93,7 @@ pub(crate) struct Judge {
     notes: Notes,
     programs: Programs,
     steps: Steps,
+    uses: Uses,
     swaps: Swaps,
     deadlines: Deadlines,
     wall_clocks: WallClocks,
@@ -157,6 +161,7 @@ impl Judge {
             notes: Notes::default(),
             programs: Programs::default(),
             steps: Steps::default(),
+            uses: Uses::default(),
             swaps: Swaps::default(),
             deadlines: Deadlines::default(),
             wall_clocks: WallClocks::default(),

@@ -6,7 +6,8 @@
 use lockstead_core::jobs::{JobRefusal, JobSetting};
 use lockstead_core::steps::STEPS_MAX;
 use lockstead_core::{
-    Acquire, Fence, Get, HeldBy, HolderView, Key, KeyAction, Level, Limited, LockKey, LockView, Op, Outcome, StepChange,
+    Acquire, Fence, Get, HeldBy, HolderView, Key, KeyAction, Level, Limited, LockKey, LockView, Op, Outcome, Release,
+    StepChange,
 };
 
 use super::tries::has_to_wait;
@@ -50,6 +51,9 @@ impl Judge {
         if let (Op::Step(_, _, StepChange::End(id)), Outcome::Steps(_) | Outcome::NotHolder) = (op, outcome) {
             self.note_step_ended(*id, visit);
         }
+        if matches!(outcome, Outcome::OtherUse(_)) {
+            self.count_other_use(op);
+        }
     }
 
     /// Checks that a call took a round trip. Only a quorum that answers after the request knows who leads.
@@ -78,9 +82,10 @@ impl Judge {
                 count(Rare::LimitReached);
                 self.was_at_limit(op, key, since, (what, limit, current))
             }
-            (Op::Acquire(_), Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _)) => {
-                self.log.shares.contains_key(&grant.fence)
+            (Op::Acquire(acquire), Outcome::Granted(grant) | Outcome::GrantedFromPool(grant, _)) => {
+                self.was_use_counted(acquire, grant.fence, since)
             }
+            (Op::Release(release), Outcome::OtherUse(told)) => self.was_other_use(release, since, *told),
             (Op::Acquire(acquire), Outcome::Cancelled) => self.was_cancel_sent(acquire),
             (Op::Acquire(acquire), Outcome::Held(held)) => self.was_held(acquire, visit, held),
             (Op::Acquire(_) | Op::SetJob(..), Outcome::JobRefused(_) | Outcome::JobChanged) => {
@@ -225,7 +230,9 @@ impl Judge {
 /// The level that a request needs. The judge doesn't ask the product for it.
 fn level_for(op: &Op) -> Level {
     match op {
-        Op::Step(..) => Level::SIX,
+        Op::Step(..) | Op::Acquire(Acquire { new_use: true, .. }) | Op::Release(Release { use_number: 1.., .. }) => {
+            Level::SIX
+        }
         Op::Acquire(acquire) if acquire.owner.is_some() && acquire.sequence.is_some() => Level::SIX,
         _ => Level::FLOOR,
     }

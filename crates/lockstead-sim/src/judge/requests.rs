@@ -134,6 +134,7 @@ impl Judge {
     pub(crate) fn note_sent(&mut self, serial: Option<Serial>, op: &Op) {
         self.jobs.note_sent(op);
         self.notes.note_sent(op);
+        self.uses.note_sent(serial, op);
         if let (Op::Step(_, _, change), Some(serial)) = (op, serial) {
             self.steps.note_sent(serial, *change);
         }

@@ -27,6 +27,11 @@ impl Judge {
                 _ => *outcome == Outcome::NotHolder && hold.is_released(),
             },
             (Some(hold), Outcome::NotHolder) => self.may_refuse(hold, change, visit),
+            (Some(hold), &Outcome::OtherUse(told)) => {
+                let is_other =
+                    matches!(change, StepChange::Release(fence, named) if fence == hold.fence && named != told);
+                is_other && told == hold.use_number
+            }
             (Some(hold), Outcome::Renewed(renewal)) => shows_renewal(hold, change, renewal),
             (Some(hold), Outcome::Steps(report)) => {
                 hold.fence == report.fence && self.shows_report(hold, change, visit, report)
@@ -83,7 +88,9 @@ impl Judge {
             }
             StepChange::End(id) if has_step(hold, id) => hold.is_released() && has_ended,
             StepChange::End(_) => is_shown,
-            StepChange::Release(fence, _) => fence == hold.fence && (has_ended || is_shown && report.is_released),
+            StepChange::Release(fence, named) => {
+                (fence, named) == (hold.fence, hold.use_number) && (has_ended || is_shown && report.is_released)
+            }
             StepChange::Begin(..) | StepChange::Renew(..) => false,
         }
     }

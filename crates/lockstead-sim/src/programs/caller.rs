@@ -9,8 +9,9 @@ use lockstead_sim_client::{AcquireError, Client, ClientConfig, Endpoint, Guard, 
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
+use super::identity::Identity;
 use crate::dice::Dice;
-use crate::judge::{Acquiring, Claimant, Ending, Intent, LABEL, Request, Serial, SharedJudge, UseNumber};
+use crate::judge::{Acquiring, Claimant, Ending, Intent, LABEL, Request, Serial, SharedJudge, UseId};
 use crate::workload::{lock, owner_of};
 use crate::world::{API_PORT, World, sleep_ms};
 
@@ -102,6 +103,12 @@ impl Caller {
         Order { serial, lock: lock.label(LABEL, serial.to_string()) }
     }
 
+    /// The caller adds the owner or the request id.
+    pub(crate) fn order_of(&self, Identity { serial, lock, ttl_ms }: &Identity) -> Order {
+        let lock = self.client.lock(lock.name()).ttl(Duration::from_millis(*ttl_ms));
+        Order { serial: *serial, lock: lock.label(LABEL, serial.to_string()) }
+    }
+
     /// Takes a guard, and works for this long or until the lock is lost. The use is still open afterwards.
     pub(crate) async fn work_with_guard(
         &self,
@@ -109,7 +116,7 @@ impl Caller {
         wait_ms: u64,
         manner: Manner,
         work_ms: u64,
-    ) -> Option<(UseNumber, Guard)> {
+    ) -> Option<(UseId, Guard)> {
         let waiting = order.lock.clone().wait(Duration::from_millis(wait_ms));
         let acquire = async {
             if self.dice.percent(70) {
@@ -133,7 +140,7 @@ impl Caller {
     }
 
     /// Releases a guard, or drops it.
-    pub(crate) async fn release(&self, (number, guard): (UseNumber, Guard), manner: Manner) {
+    pub(crate) async fn release(&self, (number, guard): (UseId, Guard), manner: Manner) {
         let ending = if guard.is_held() { Ending::Release } else { Ending::ReleaseAfterLoss };
         let end = self.judge.lock().use_ends(number, ending);
         if self.dice.percent(70)
@@ -156,8 +163,10 @@ impl Caller {
             self.judge.lock().token_is_renewed(number, renewed.lease);
             sleep_ms(work_ms).await;
         }
-        self.judge.lock().use_ends(number, Ending::Release);
-        releasing.drive(order.lock.release(granted.token())).await;
+        let end = self.judge.lock().use_ends(number, Ending::Release);
+        if let Some(result) = releasing.drive(order.lock.release(granted.token())).await {
+            self.judge.lock().end_returns(&end, &result);
+        }
     }
 
     async fn call<T>(
@@ -166,7 +175,7 @@ impl Caller {
         wait_ms: u64,
         manner: Manner,
         acquire: impl Future<Output = Result<T, AcquireError>>,
-    ) -> Option<(UseNumber, T)> {
+    ) -> Option<(UseId, T)> {
         let how = Acquiring { wait_ms, timeout_ms: self.timeout_ms, stalls: matches!(manner, Manner::Stalls { .. }) };
         let number = self.judge.lock().call_begins(order.serial, how);
         match manner.drive(acquire).await {

@@ -1,13 +1,17 @@
 //! The faults of programs and of their links. Each program has one at a time, beside those of the cluster.
 
+use std::time::Duration;
+
 use futures::future::{join, join_all};
+use tokio::time::timeout;
 
 use super::Programs;
 use crate::faults::{Damage, links};
 use crate::report::Topic;
+use crate::script::until;
 use crate::trace::{note, now};
-use crate::workload::break_of;
-use crate::world::{Freeze, World, sleep_ms};
+use crate::workload::{TTL_MS_MAX, break_of};
+use crate::world::{Freeze, Route, World, sleep_ms};
 
 impl Programs {
     /// Causes random faults for the planned time, and returns when all are undone.
@@ -30,7 +34,7 @@ impl Programs {
         let back = links(&nodes, &[number]);
         let mut damage = Damage::default();
         let mut length_ms = dice.magnitude(50..=8_000);
-        let what = match dice.within(1..=20) {
+        let what = match dice.within(1..=26) {
             1 => return self.start_on(number),
             2 | 3 => {
                 note(Topic::Cluster, format!("fault: the connections of m{number} are reset"));
@@ -52,13 +56,41 @@ impl Programs {
                 damage.change(world, [out, back].concat(), |link| &mut link.straggler_percent, dice.pick(&[10, 30]));
                 format!("some packets between m{number} and {nodes:?} are late")
             }
-            _ => silence(world, &mut damage, number, &nodes),
+            16..=20 => silence(world, &mut damage, number, &nodes),
+            _ => {
+                for _ in 0..dice.within(2..=5) {
+                    self.delay_release(number).await;
+                }
+                return;
+            }
         };
         note(Topic::Cluster, format!("fault: {what}, for {length_ms} ms"));
         sleep_ms(length_ms).await;
         damage.undo(world);
         world.program(number).freeze = None;
         note(Topic::Cluster, format!("over: {what}"));
+    }
+
+    /// Delays a program's requests until it has sent the release of a hold that it can get again. Later requests pass that
+    /// release, and most often they come from the next program on the machine.
+    async fn delay_release(&self, number: usize) {
+        let world = &*self.world;
+        let open_uses = || world.judge.lock().repeatable_uses(number);
+        let _or_never = timeout(Duration::from_secs(1), until(|| !open_uses().is_empty())).await;
+        let Some(id) = world.dice.pick_any(&open_uses()) else { return };
+        let delay_ms = world.dice.within(100..=600) + 10 * world.plan.latency_ms;
+        note(Topic::Cluster, format!("fault: the requests of m{number} take {delay_ms} ms more, until it releases"));
+        let nodes: Vec<_> = world.numbers().collect();
+        let mut damage = Damage::default();
+        damage.change(world, links(&[number], &nodes), |link| &mut link.delay_ms, delay_ms);
+        let _or_never = timeout(Duration::from_millis(TTL_MS_MAX), until(|| !open_uses().contains(&id))).await;
+        sleep_ms(5).await;
+        damage.undo(world);
+        note(Topic::Cluster, format!("over: the requests of m{number} take {delay_ms} ms more"));
+        if world.dice.percent(70) {
+            // A node drops a request whose connection is closed, so only this route lets the next round's release count.
+            self.start_behind(number, Route::ProxyThatKeepsOpen);
+        }
     }
 
     /// An operator breaks some of the programs' locks.

@@ -1,10 +1,13 @@
 //! The random work of a program. Each habit is a task, and a program has only some of them.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use lockstead_core::{LockKey, Share};
 
 use super::caller::{Caller, Manner, Order};
+use super::identity::Identities;
+use crate::dice::Dice;
 use crate::judge::{Ending, Intent, Request};
 use crate::workload::{DELAY_MS_MAX, LOCK_PREFIX, TTL_MS_MAX, lock, request_id};
 use crate::world::sleep_ms;
@@ -17,22 +20,24 @@ pub(super) const LEADER_TTL_MS: u64 = 20_000;
 const WAIT_MS_MAX: u64 = 8_000;
 /// More than a client admits at first.
 const BURST_MAX: u64 = 80;
+/// A program begins with a use of each identity that lasts until a late release of the program before it has arrived.
+const FIRST_USE_MS: RangeInclusive<u64> = 600..=1_200;
 
 impl Caller {
-    pub(super) fn start_habits(self) {
+    pub(super) fn start_habits(self, Identities { as_owner, by_request_id }: Identities) {
         tokio::spawn(self.clone().keep_serving());
         tokio::spawn(self.clone().keep_leading());
         for _ in 0..self.dice.within(1..=4) {
             tokio::spawn(self.clone().keep_locking());
         }
-        if self.dice.percent(50) {
-            tokio::spawn(self.clone().keep_owning());
+        if let Some(identity) = as_owner {
+            tokio::spawn(self.clone().keep_owning(self.order_of(&identity)));
         }
         if self.dice.percent(30) {
             tokio::spawn(self.clone().keep_bursting());
         }
-        if self.dice.percent(50) {
-            let mut order = self.repeatable_order(self.dice.within(1_000..=TTL_MS_MAX));
+        if let Some(identity) = by_request_id {
+            let mut order = self.order_of(&identity);
             order.lock = order.lock.request_id(request_id(order.serial, 0).as_str());
             for _ in 0..self.dice.within(1..=3) {
                 tokio::spawn(self.clone().keep_repeating(order.clone()));
@@ -87,13 +92,16 @@ impl Caller {
 
     /// Takes guards with a request id that other tasks use too.
     async fn keep_repeating(self, order: Order) {
+        if let Some(held) = self.work_with_guard(&order, 0, Manner::Patient, self.dice.within(FIRST_USE_MS)).await {
+            self.release(held, self.any_manner()).await;
+        }
         while self.pause(2_000).await {
             self.use_guard(&order).await;
         }
     }
 
-    async fn keep_owning(self) {
-        let order = self.repeatable_order(self.dice.within(1_000..=TTL_MS_MAX));
+    async fn keep_owning(self, order: Order) {
+        self.work_as_owner(&order, Manner::Patient, self.dice.within(FIRST_USE_MS), self.any_manner()).await;
         while self.pause(500).await {
             self.work_as_owner(&order, self.any_manner(), self.dice.magnitude(8..=1_000), self.any_manner()).await;
         }
@@ -137,27 +145,13 @@ impl Caller {
         Intent { program: self.program, ttl_ms, is_repeatable: false, is_private: false }
     }
 
-    fn new_lock(&self) -> LockKey {
-        lock(&format!("{LOCK_PREFIX}private-{:x}", self.dice.within(0..=1 << 48)))
-    }
-
     fn private_order(&self, ttl_ms: u64, delay_ms: u64) -> Order {
-        let request = Request { locks: vec![self.new_lock()], delay_ms, ..Request::default() };
+        let request = Request { locks: vec![new_lock(&self.dice)], delay_ms, ..Request::default() };
         self.order(request, Intent { is_private: true, ..self.intent(ttl_ms) })
     }
 
-    pub(crate) fn repeatable_order(&self, ttl_ms: u64) -> Order {
-        let lock = if self.dice.percent(30) { self.common_locks().remove(0) } else { self.new_lock() };
-        let request = Request { locks: vec![lock], ..Request::default() };
-        self.order(request, Intent { is_repeatable: true, ..self.intent(ttl_ms) })
-    }
-
-    fn common_locks(&self) -> Vec<LockKey> {
-        self.dice.shuffled(["a", "b", "c"].map(|name| lock(&format!("{LOCK_PREFIX}common-{name}"))).into())
-    }
-
     fn contended_order(&self, delay_ms: u64) -> Order {
-        let common = self.common_locks();
+        let common = common_locks(&self.dice);
         let mut request = Request { locks: common[..1].to_vec(), delay_ms, ..Request::default() };
         match self.dice.within(1..=8) {
             1 => request.share = Share::SHARED,
@@ -170,4 +164,12 @@ impl Caller {
         request.locks.sort();
         self.order(request, self.intent(self.any_ttl_ms()))
     }
+}
+
+pub(super) fn new_lock(dice: &Dice) -> LockKey {
+    lock(&format!("{LOCK_PREFIX}private-{:x}", dice.within(0..=1 << 48)))
+}
+
+pub(super) fn common_locks(dice: &Dice) -> Vec<LockKey> {
+    dice.shuffled(["a", "b", "c"].map(|name| lock(&format!("{LOCK_PREFIX}common-{name}"))).into())
 }

@@ -5,8 +5,10 @@
 mod caller;
 mod faults;
 mod habits;
+mod identity;
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use futures::future::join_all;
@@ -15,8 +17,11 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::caller::Caller;
 #[cfg(test)]
-pub(crate) use self::caller::Manner;
+pub(crate) use self::caller::{Manner, Order};
 use self::habits::LEADER_TTL_MS;
+use self::identity::Identities;
+#[cfg(test)]
+pub(crate) use self::identity::Identity;
 use crate::faults::Damage;
 use crate::report::Topic;
 use crate::script::{GRANT_MS, until, within};
@@ -31,23 +36,30 @@ const DETOUR_MS: u64 = 5_000;
 /// The programs of a run. Most runs have none.
 pub(crate) struct Programs {
     world: Rc<World>,
+    identities: BTreeMap<usize, Identities>,
     is_over: CancellationToken,
     calm_end: Cell<u64>,
 }
 
 impl Programs {
     pub(crate) fn start(world: &Rc<World>) -> Self {
-        let programs = Self { world: world.clone(), is_over: CancellationToken::new(), calm_end: Cell::new(0) };
+        let identities = world.programs().map(|number| (number, Identities::draw(world, number))).collect();
+        let programs =
+            Self { world: world.clone(), identities, is_over: CancellationToken::new(), calm_end: Cell::new(0) };
         world.programs().for_each(|number| programs.start_on(number));
         programs
     }
 
     fn start_on(&self, number: usize) {
-        let route = self.world.dice.pick(&[Route::Direct, Route::Proxy, Route::ProxyThatKeepsOpen]);
+        self.start_behind(number, self.world.dice.pick(&[Route::Direct, Route::Proxy, Route::ProxyThatKeepsOpen]));
+    }
+
+    fn start_behind(&self, number: usize, route: Route) {
         let timeout_ms = self.world.dice.pick(&[500, 2_000, 10_000, 10_000]);
         note(Topic::Cluster, format!("a program starts on m{number}: {route:?}"));
         let caller = Caller::connect(&self.world, number, timeout_ms, self.is_over.clone());
-        self.world.start_program(number, route, Box::pin(async { caller.await.start_habits() }));
+        let identities = self.identities[&number].clone();
+        self.world.start_program(number, route, Box::pin(async { caller.await.start_habits(identities) }));
     }
 
     /// Has the judge check that the clients have got over the storm, and then that they get around one silent node.

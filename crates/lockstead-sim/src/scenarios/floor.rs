@@ -9,7 +9,7 @@ use lockstead_raft::{JoinAs, NotReady, SubmitError};
 
 use super::*;
 use crate::old_data::stall_raise;
-use crate::workload::{Wish, lock, owner_of, plain_acquire};
+use crate::workload::{Wish, lock, owner_of, plain_acquire, release_by_token};
 use crate::world::Start;
 
 /// Plays a scenario on three voters at level 1. Their leader, m1, does not raise it.
@@ -158,6 +158,29 @@ fn at_the_floor_every_node_refuses_what_needs_level_6_until_the_upgrade_is_finis
         assert_eq!(levels(&stage, follower), Some((Level::FLOOR, Level::NEWEST)));
         assert!(matches!(stage.step(follower, &held, begin).await, Outcome::Renewed(_)));
         assert!(is_granted(&stage.ask(Call::to(follower, TIME_LEFT_MS), &numbered).await));
+    });
+}
+
+#[test]
+fn at_the_floor_a_new_use_and_a_use_number_need_an_upgrade_and_change_nothing() {
+    play_at_the_floor(async |stage| {
+        let Held { wish, grant } = &stage.take_as_owner("a", LONG_TTL_MS).await;
+        let (free, before) = (stage.wish("b", LONG_TTL_MS, 0), stage.committed_hold("a"));
+        let new_use = |wish: &Wish| (Some(wish.serial), Op::Acquire(Acquire { new_use: true, ..wish.acquire.clone() }));
+        let requests = vec![new_use(wish), new_use(&free), (Some(wish.serial), release_by_token(wish, grant, None, 1))];
+        for at in 1..=3 {
+            let call = Call::to(at, TIME_LEFT_MS);
+            let in_batch = Call { held_back_ms: Some(1), ..call };
+            let mut replies = stage.client.send_together(in_batch, &Caller::Trusted, requests.clone()).await;
+            for (serial, op) in requests.clone() {
+                replies.push(stage.client.send(call, serial, &Caller::Trusted, op).await);
+            }
+            for reply in replies {
+                assert_eq!(reply.unwrap().outcome, Outcome::NeedsUpgrade);
+            }
+        }
+        assert_eq!((stage.committed_hold("a"), stage.committed_hold("b")), (before, None));
+        assert_eq!(stage.client.release(Call::to(1, TIME_LEFT_MS), wish, grant, None).await, Ok(Outcome::Released));
     });
 }
 

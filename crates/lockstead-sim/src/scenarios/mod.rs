@@ -23,6 +23,8 @@ mod snapshots;
 mod stage;
 mod steps;
 mod swaps;
+mod upsets;
+mod uses;
 mod vitals;
 
 use std::cell::Cell;
@@ -37,6 +39,7 @@ use self::stage::{Held, Stage};
 use crate::dice::Dice;
 use crate::operator;
 use crate::plan::{DRIFT_PPM_MAX, Plan};
+use crate::report::{Report, Rule};
 use crate::script::within;
 use crate::trace::now;
 use crate::workload::{Call, Client, Undecided};
@@ -57,39 +60,47 @@ fn play(plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) {
 }
 
 fn play_with_bug(bug: &'static str, plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) {
-    found_and_play(bug, plan, boxed(scenario));
+    check_clean(&report_of(bug, plan, after_founding(boxed(scenario))));
+}
+
+/// The rule that a scenario breaks with a planted bug, or without one if `bug` is empty.
+fn rule_broken_by(bug: &'static str, plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) -> Option<Rule> {
+    report_of(bug, plan, after_founding(boxed(scenario))).violation.map(|violation| violation.rule)
 }
 
 fn play_on_empty_machines(bug: &'static str, plan: Plan, scenario: impl AsyncFnOnce(Stage) + 'static) {
-    play_boxed(bug, plan, boxed(scenario));
+    check_clean(&report_of(bug, plan, boxed(scenario)));
 }
 
 fn boxed(scenario: impl AsyncFnOnce(Stage) + 'static) -> Scenario {
     Box::new(|stage| Box::pin(scenario(stage)))
 }
 
-fn found_and_play(bug: &'static str, plan: Plan, scenario: Scenario) {
-    play_on_empty_machines(bug, plan, async |stage| {
+fn after_founding(scenario: Scenario) -> Scenario {
+    boxed(async |stage| {
         operator::found(&stage.world).await;
         stage.until_all_ready(10_000).await;
         scenario(stage).await;
-    });
+    })
 }
 
 fn seed() -> u64 {
     std::env::var("LOCKSTEAD_TEST_SEED").map_or(1, |seed| seed.parse().expect("a seed is a number"))
 }
 
-fn play_boxed(bug: &'static str, plan: Plan, scenario: Scenario) {
+fn report_of(bug: &'static str, plan: Plan, scenario: Scenario) -> Report {
     let seed = seed();
-    let report = crate::play(seed, bug, plan, Dice::new(seed), async |world| {
+    crate::play(seed, bug, plan, Dice::new(seed), async |world| {
         let stage = Stage { client: Client::new(world.clone(), Rc::new(Cell::new(false))), world };
         within(120_000, "the scenario ends", scenario(stage)).await;
-    });
+    })
+}
+
+fn check_clean(report: &Report) {
     if let Some(violation) = &report.violation {
         let trace: Vec<_> = report.trace.iter().map(ToString::to_string).collect();
         let shown = if std::env::var_os("LOCKSTEAD_SIM_LOG").is_some() { trace.len() } else { 60 };
-        panic!("{}\nseed {seed}: {violation:?}", trace[trace.len().saturating_sub(shown)..].join("\n"));
+        panic!("{}\nseed {}: {violation:?}", trace[trace.len().saturating_sub(shown)..].join("\n"), report.seed);
     }
 }
 

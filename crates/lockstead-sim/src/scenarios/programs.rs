@@ -6,13 +6,17 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::judge::Ending;
-use crate::programs::{Caller, Manner};
+use crate::programs::{Caller, Identity, Manner, Order};
 use crate::trace::has_line;
-use crate::workload::{owner_of, request_id};
+use crate::workload::{lock, owner_of, request_id};
 use crate::world::Route;
 
 /// Sets the time that is added to each packet which the program sends from now on.
 type Delay = Box<dyn Fn(u64) + Send + Sync>;
+
+fn repeatable_order(caller: &Caller, ttl_ms: u64) -> Order {
+    caller.order_of(&Identity::register(&caller.judge, caller.program, lock("a"), ttl_ms))
+}
 
 /// Plays a program, 15 ms away from one node, in which a caller gets its hold again. None of its calls may fail.
 fn play_owner<F: Future<Output = ()> + Send>(work: impl FnOnce(Caller, Delay) -> F + Send + 'static) {
@@ -35,7 +39,7 @@ fn play_owner<F: Future<Output = ()> + Send>(work: impl FnOnce(Caller, Delay) ->
 #[test]
 fn an_owner_gets_no_token_whose_release_was_answered_while_the_grant_lay_unread() {
     play_owner(|caller, delay| async move {
-        let order = caller.repeatable_order(4_000);
+        let order = repeatable_order(&caller, 4_000);
         delay(300);
         caller.work_as_owner(&order, Manner::Patient, 10, Manner::Drops { after_ms: 5 }).await;
         // The next acquire passes the release, and its caller reads the grant after that has been answered.
@@ -47,7 +51,7 @@ fn an_owner_gets_no_token_whose_release_was_answered_while_the_grant_lay_unread(
 #[test]
 fn an_owner_gets_no_token_that_was_released_while_its_acquire_cancelled_a_copy() {
     play_owner(|caller, delay| async move {
-        let order = caller.repeatable_order(4_000);
+        let order = repeatable_order(&caller, 4_000);
         let first = order.lock.acquire_as(owner_of(order.serial).as_str()).await.unwrap();
         // The first copy is stuck. The second is sent after a second, and the cancel follows two round trips later.
         delay(5_000);
@@ -62,9 +66,9 @@ fn an_owner_gets_no_token_that_was_released_while_its_acquire_cancelled_a_copy()
 }
 
 #[test]
-fn a_guard_with_a_chosen_request_id_gets_no_token_whose_release_is_still_on_its_way() {
+fn a_guard_with_a_chosen_request_id_outlasts_an_earlier_release_that_is_still_on_its_way() {
     play_owner(|caller, delay| async move {
-        let mut order = caller.repeatable_order(60_000);
+        let mut order = repeatable_order(&caller, 60_000);
         order.lock = order.lock.request_id(request_id(order.serial, 0).as_str());
         let (number, guard) = caller.work_with_guard(&order, 0, Manner::Patient, 10).await.unwrap();
         // The release is stuck for longer than the client tries, and so is its repeat in the background.
@@ -75,5 +79,53 @@ fn a_guard_with_a_chosen_request_id_gets_no_token_whose_release_is_still_on_its_
         delay(0);
         let second = caller.work_with_guard(&order, 0, Manner::Patient, 20_000).await.unwrap();
         caller.release(second, Manner::Patient).await;
+    });
+}
+
+/// A program is killed while a proxy has its release. The next one does the same `work`, and the release arrives meanwhile.
+fn check_restart<F: Future<Output = ()> + Send + 'static>(work: fn(Caller, Order, u64) -> F) {
+    let scenario = async move |stage: Stage| {
+        let (world, program) = (&stage.world, stage.world.programs().start);
+        let identity = Identity::register(&world.judge, program, lock("a"), 60_000);
+        let start = |work_ms| {
+            let (caller, identity) =
+                (Caller::connect(world, program, 10_000, CancellationToken::new()), identity.clone());
+            let main = async move {
+                let caller = caller.await;
+                let order = caller.order_of(&identity);
+                work(caller, order, work_ms).await;
+            };
+            world.start_program(program, Route::ProxyThatKeepsOpen, Box::pin(main));
+        };
+        start(100);
+        stage.until("the lock is granted", 1_000, || stage.is_held("a")).await;
+        world.net.change_link(program, 1, |link| link.delay_ms = 1_000);
+        sleep_ms(200).await;
+        world.net.change_link(program, 1, |link| link.delay_ms = 0);
+        start(2_000);
+        sleep_ms(2_000).await;
+        assert_eq!(stage.committed_hold("a").map(|hold| hold.use_number), Some(1));
+        stage.until("the second program releases the lock", 1_000, || !stage.is_held("a")).await;
+    };
+    let plan = Plan { programs: 1, latency_ms: 15, ..Plan::plain(1) };
+    let report = report_of("", plan.clone(), after_founding(boxed(scenario)));
+    check_clean(&report);
+    assert!(!report.tally.unreached().contains(&"a program's late release refused after a later use began"));
+    assert_eq!(rule_broken_by("release-ignores-use", plan, scenario), Some(Rule::NoEarlyEnd));
+}
+
+#[test]
+fn a_late_release_spares_a_restarted_program_with_the_same_owner() {
+    check_restart(|caller, order, work_ms| async move {
+        caller.work_as_owner(&order, Manner::Patient, work_ms, Manner::Patient).await;
+    });
+}
+
+#[test]
+fn a_late_release_spares_a_restarted_program_with_the_same_request_id() {
+    check_restart(|caller, mut order, work_ms| async move {
+        order.lock = order.lock.request_id(request_id(order.serial, 0).as_str());
+        let held = caller.work_with_guard(&order, 0, Manner::Patient, work_ms).await.unwrap();
+        caller.release(held, Manner::Patient).await;
     });
 }

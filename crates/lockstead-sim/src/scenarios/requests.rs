@@ -6,7 +6,6 @@ use futures::future::join;
 use lockstead_core::{Caller, Op, OwnerName};
 
 use super::*;
-use crate::report::Rule;
 use crate::workload::{Kind, Workload};
 
 #[test]
@@ -146,9 +145,9 @@ fn a_request_id_finds_its_grant_through_another_node_but_not_with_other_terms() 
 /// The order of polls is judged only in a calm, so few random seeds would find the bug.
 #[test]
 fn waiters_keep_their_places_between_polls_and_a_leader_that_forgets_them_is_found() {
-    let broken_rule = |bug| {
+    let broken_rule = |seed, bug| {
         let plan = Plan { kinds: vec![Kind::Poll], clients: 6, locks: 1, abandoned_percent: 5, ..Plan::plain(3) };
-        let report = crate::play(1, bug, plan, Dice::new(1), async |world| {
+        let report = crate::play(seed, bug, plan, Dice::new(seed), async |world| {
             operator::found(&world).await;
             let _workload = Workload::start(&world);
             sleep_ms(1_000).await;
@@ -157,6 +156,6 @@ fn waiters_keep_their_places_between_polls_and_a_leader_that_forgets_them_is_fou
         });
         report.violation.map(|violation| violation.rule)
     };
-    assert_eq!(broken_rule(""), None);
-    assert_eq!(broken_rule("poll-loses-place"), Some(Rule::Order));
+    assert_eq!(broken_rule(1, ""), None);
+    assert_eq!((1..=10).find_map(|seed| broken_rule(seed, "poll-loses-place")), Some(Rule::Order));
 }

@@ -1,17 +1,11 @@
 //! Steps, and holds that are released under them.
 
-use std::time::Duration;
-
 use futures::future::join;
-use lockstead_api::MemberChange;
 use lockstead_core::steps::STEPS_MAX;
 use lockstead_core::{Caller, Limited, StepChange, StepId, StepReport};
-use lockstead_raft::{JoinAs, sim};
 
 use super::*;
-use crate::report::Rule;
 use crate::workload::{Kind, ttl};
-use crate::world::Start;
 
 fn report(held: &Held, steps: u64) -> StepReport {
     StepReport { fence: held.grant.fence, is_released: false, steps }
@@ -69,56 +63,24 @@ fn check_steps_survive(upset: impl AsyncFnOnce(&Stage) -> usize + 'static) {
     });
 }
 
-/// Has each voter take a snapshot, and purge all entries that were committed before.
-async fn purge_logs(stage: &Stage) {
-    let committed = stage.world.judge.lock().committed();
-    for at in stage.voters() {
-        let taken = stage.call(at, |replica| async move { replica.snapshot(Duration::from_secs(5)).await }).await;
-        assert!(taken.unwrap().purged_to >= committed);
-    }
-}
-
 #[test]
 fn steps_and_a_released_hold_survive_a_failover() {
-    check_steps_survive(async |stage| {
-        let term = stage.term();
-        let _death = stage.cut_power(stage.leader());
-        stage.next_leader(term, 10_000).await
-    });
+    check_steps_survive(upsets::fail_over);
 }
 
 #[test]
 fn steps_and_a_released_hold_survive_a_power_cut_of_all_nodes() {
-    check_steps_survive(async |stage| {
-        for cut in [1, 2, 3].map(|at| stage.cut_power(at)) {
-            stage.heal(cut);
-        }
-        stage.until_all_ready(10_000).await;
-        stage.followers()[0]
-    });
+    check_steps_survive(upsets::cut_all_power);
 }
 
 #[test]
 fn steps_and_a_released_hold_survive_a_restart_from_a_snapshot_with_a_purged_log() {
-    check_steps_survive(async |stage| {
-        purge_logs(stage).await;
-        stage.heal(stage.kill(&[1, 2, 3]));
-        stage.until_all_ready(10_000).await;
-        stage.leader()
-    });
+    check_steps_survive(upsets::restart_from_snapshots);
 }
 
 #[test]
 fn steps_and_a_released_hold_reach_a_new_node_that_gets_a_snapshot_and_then_leads() {
-    check_steps_survive(async |stage| {
-        purge_logs(stage).await;
-        operator::install(&stage.world, 4, Start::Join(JoinAs::Voter));
-        stage.until("the new node votes", 10_000, || stage.is_voter(4) && stage.is_ready(4)).await;
-        assert!(stage.look(4, |replica| sim::entries(replica, 1, 1).is_empty()).unwrap());
-        stage.insist_on(4, MemberChange::Lead { to: Some(4) }).await;
-        assert_eq!(stage.leader(), 4);
-        4
-    });
+    check_steps_survive(upsets::lead_with_new_node);
 }
 
 #[test]
@@ -153,16 +115,12 @@ fn a_hold_refuses_a_step_over_its_limit_until_another_has_ended() {
 #[test]
 fn the_log_alone_shows_a_release_that_ignores_steps() {
     let broken_rule = |bug| {
-        let report = crate::play(1, bug, Plan::plain(3), Dice::new(1), async |world| {
-            operator::found(&world).await;
-            let stage = Stage { client: Client::new(world.clone(), Rc::default()), world };
-            stage.until_all_ready(10_000).await;
+        rule_broken_by(bug, Plan::plain(3), async |stage| {
             let held = stage.take_as_owner("a", LONG_TTL_MS).await;
             let begin = stage.client.step_op(&held.wish, StepChange::Begin(stage.client.new_step_id(), None));
             stage.client.ask(Some(held.wish.serial), &Caller::Trusted, begin).await;
             release_by_fence(&stage, stage.leader(), &held).await;
-        });
-        report.violation.map(|violation| violation.rule)
+        })
     };
     assert_eq!(broken_rule(""), None);
     assert_eq!(broken_rule("release-ignores-steps"), Some(Rule::Steps));

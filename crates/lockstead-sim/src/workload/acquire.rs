@@ -33,7 +33,8 @@ impl Client {
     pub(super) async fn acquire(&self, wish: &mut Wish) -> Option<Grant> {
         let asked = wish.acquire.clone();
         let grant = self.keep_trying(wish).await;
-        if self.sometimes(Kind::Cancel, if grant.is_none() || wish.has_late_copy { 70 } else { 15 }) {
+        let cancel_percent = if grant.is_none() || wish.has_late_copy { 70 } else { 15 };
+        if !wish.has_chosen_id && self.sometimes(Kind::Cancel, cancel_percent) {
             self.cancel(wish, asked, grant.as_ref().map(|grant| grant.fence)).await;
         }
         grant
@@ -77,8 +78,8 @@ impl Client {
                 break;
             }
         }
-        // An owner acquires more than once, and an earlier time may have been granted.
-        if is_refused && wish.acquire.owner.is_none() {
+        // An earlier call with the same owner or request id may have been granted.
+        if is_refused && !wish.is_repeatable() {
             self.world.judge.lock().refused(wish.serial);
         }
         None

@@ -226,7 +226,8 @@ fn asked(op: &Op) -> String {
                 Some(limit) => format!("{} of {limit} permits", share.permits()),
             };
             let verb = if acquire.continued { "poll" } else { "acquire" };
-            format!("{verb} {names}, {share}, TTL {ttl_ms} ms, wait {wait_ms} ms, delay {} ms", acquire.delay_ms)
+            let (delay_ms, new_use) = (acquire.delay_ms, if acquire.new_use { ", new use" } else { "" });
+            format!("{verb} {names}, {share}, TTL {ttl_ms} ms, wait {wait_ms} ms, delay {delay_ms} ms{new_use}")
         }
         Op::Cancel(cancel) => format!("cancel {names}, except {:?}", cancel.except_fence.map(short)),
         Op::Renew(renew) => format!("renew {names}, {:?}, done: {}", renew.ttl, renew.done),
@@ -234,8 +235,10 @@ fn asked(op: &Op) -> String {
         Op::Step(_, _, StepChange::Begin(id, ttl)) => format!("begin {} under {names}, {ttl:?}", short_step(*id)),
         Op::Step(_, _, StepChange::Renew(id, ttl)) => format!("renew {} under {names}, {ttl:?}", short_step(*id)),
         Op::Step(_, _, StepChange::End(id)) => format!("end {} under {names}", short_step(*id)),
-        Op::Step(_, _, StepChange::Release(fence, _)) => format!("release {} of {names}", short(*fence)),
-        Op::Release(release) => format!("release {names}, result: {:?}", release.result),
+        Op::Step(_, _, StepChange::Release(fence, number)) => {
+            format!("release {} of {names}, use {number}", short(*fence))
+        }
+        Op::Release(release) => format!("release {names}, use {}, result: {:?}", release.use_number, release.result),
         Op::Get(_) | Op::GiveBack(_) => format!("get {names}"),
         Op::Break(breaking) => format!("break {}, holder is dead: {}", short(breaking.fence), breaking.holder_is_dead),
         Op::Key(change) => format!("{} key {:?}", variant(&change.action), change.name),
@@ -250,6 +253,9 @@ fn answered(Reply { outcome, waited_ms }: &Reply) -> String {
     let fences = |holders: &[HolderView]| holders.iter().map(|holder| short(holder.fence)).collect::<Vec<_>>();
     if let Outcome::Steps(report) = outcome {
         return format!("{} has {} steps, is released: {}", short(report.fence), report.steps, report.is_released);
+    }
+    if let Outcome::OtherUse(number) = outcome {
+        return format!("the hold has use {number}");
     }
     match outcome.view() {
         OutcomeView::Granted { grant, .. } => {

@@ -3,19 +3,19 @@
 use futures::future::join;
 use lockstead_core::jobs::RunResult;
 use lockstead_core::{
-    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Op, Outcome, OutcomeView, Proof, Release,
-    Renew, Renewal, Share, Ttl,
+    Acquire, Break, BreakReason, Caller, Extent, Fence, Grant, LockKey, Op, Outcome, OutcomeView, Proof, Renew,
+    Renewal, Share, Ttl,
 };
 use lockstead_raft::Reply;
 
 use super::client::{Call, Client, Undecided};
+use super::release::release_by_token;
 use super::wish::{TTL_MS_MAX, Wish, owner_of, plain_acquire};
-use super::{Kind, LOCK_PREFIX, lock, request_id, ttl};
+use super::{Kind, LOCK_PREFIX, lock, ttl};
 use crate::judge::Claim;
 use crate::plan::DRIFT_PPM_MAX;
 use crate::report::Rule;
-use crate::tally::Rare;
-use crate::trace::{count, fail, now};
+use crate::trace::{fail, now};
 use crate::world::sleep_ms;
 
 pub(super) const TRIES_MAX: u64 = 4;
@@ -57,6 +57,7 @@ impl Client {
             let acquire = plain_acquire(lock(&name), self.dice.magnitude(300..=TTL_MS_MAX));
             let mut wish = self.register(acquire, (Caller::Trusted, None), Vec::new());
             wish.acquire.owner = Some(owner_of(wish.serial));
+            wish.acquire.new_use = self.knows_uses();
             self.hold_as(wish).await;
         }
     }
@@ -70,7 +71,9 @@ impl Client {
             } else if !self.pause(1..=grant.ttl.as_ms() / 2).await {
                 break;
             }
-            if wish.acquire.owner.is_some() && self.dice.percent(40) {
+            if wish.may_come_back() && self.dice.percent(40) {
+                // An earlier client may take over. It gives up the protection, so it comes before any release.
+                wish.acquire.new_use &= self.dice.percent(85);
                 grant = self.acquire(&mut wish).await.unwrap_or(grant);
             } else {
                 let asked = self.dice.percent(50).then(|| ttl(self.dice.magnitude(100..=TTL_MS_MAX)));
@@ -81,41 +84,19 @@ impl Client {
             }
         }
         self.pause(1..=500).await;
-        if wish.acquire.owner.is_some() && self.dice.percent(60) {
-            let Some(next) = self.acquire_behind_release(&mut wish, &grant).await else { return };
+        let returns = if wish.may_come_back() { self.dice.pick(&[0, 0, 1, 1, 1, 3]) } else { 0 };
+        for earlier_returns in 0..returns {
+            // The judge knows only of a request's first release whether it is ahead.
+            let next = if earlier_returns == 0 && wish.acquire.owner.is_some() && self.dice.percent(60) {
+                self.acquire_behind_release(&mut wish, &grant).await
+            } else {
+                self.acquire_after_release(&mut wish, &grant).await
+            };
+            let Some(next) = next else { return };
             grant = next;
             self.pause(1..=500).await;
         }
         self.end(&wish, &grant).await;
-    }
-
-    /// An owner's release times out, and the owner acquires again while a proxy still has that release.
-    ///
-    /// The release must not end a new hold. If it reaches the leader first, the owner must not get the old hold back.
-    async fn acquire_behind_release(&self, wish: &mut Wish, old: &Grant) -> Option<Grant> {
-        let serial = wish.serial;
-        let earlier = wish.clone();
-        wish.released = Some(old.fence);
-        wish.acquire.request_id = self.dice.percent(50).then(|| request_id(serial, self.dice.within(2..=1 << 40)));
-        let is_ahead = || self.world.judge.lock().is_release_ahead(serial);
-        let acquire = async {
-            sleep_ms(self.dice.magnitude(2..=60)).await;
-            let was_ahead = is_ahead();
-            (was_ahead, self.acquire(wish).await)
-        };
-        let any_call = self.any_call(0);
-        let leader = self.world.leader().filter(|_| self.dice.percent(60));
-        let call = Call { number: leader.unwrap_or(any_call.number), ..any_call };
-        let (released, (was_ahead, grant)) = join(self.release(call, &earlier, old, None), acquire).await;
-        let grant = grant?;
-        if was_ahead && is_ahead() && released == Ok(Outcome::Released) {
-            count(Rare::AcquireBehindRelease);
-            if grant.fence == old.fence {
-                let text = format!("request {serial} gets its hold back, and its earlier release then ends it");
-                fail(Rule::NoEarlyEnd, Some(&wish.acquire.lock), text);
-            }
-        }
-        Some(grant)
     }
 
     async fn end(&self, wish: &Wish, grant: &Grant) {
@@ -137,11 +118,7 @@ impl Client {
         } else {
             let results = [Some(RunResult::Done), Some(RunResult::Done), Some(RunResult::Failed), None];
             let result = self.dice.pick(&results).filter(|_| due.is_some());
-            for _ in 0..TRIES_MAX {
-                if self.release(self.any_call(0), wish, grant, result).await.is_ok() {
-                    return;
-                }
-            }
+            self.release_call(wish, grant.fence, 0, |number| release_by_token(wish, grant, result, number)).await;
         }
     }
 
@@ -155,8 +132,9 @@ impl Client {
             wish.acquire.lock = lock.clone();
         }
         if let Some(&Grant { fence, ttl, left_ms, fresh, renewed, .. }) = outcome.grant() {
-            // An owner's hold may be older than this acquire, and a request id finds it without renewing it.
-            let asked_ms = if wish.acquire.owner.is_none() || fresh || renewed { wish.acquire.ttl.as_ms() } else { 0 };
+            self.world.judge.lock().note_use(wish.serial, fence, sent);
+            // The hold may be older than this call, and a request id finds it without renewing it.
+            let asked_ms = if !wish.is_repeatable() || fresh || renewed { wish.acquire.ttl.as_ms() } else { 0 };
             let lasts_until = first_sent + at_least_ms(asked_ms);
             self.count_on(wish, fence, &Promise { sent, waited_ms, left_ms, ttl, lasts_until });
         }
@@ -210,23 +188,6 @@ impl Client {
             }
             Outcome::Renewed(_) | Outcome::NotHolder => self.world.judge.lock().check_gone(fence),
             _ => {}
-        }
-        Ok(outcome)
-    }
-
-    pub(crate) async fn release(
-        &self,
-        call: Call,
-        wish: &Wish,
-        grant: &Grant,
-        result: Option<RunResult>,
-    ) -> Result<Outcome, Undecided> {
-        let op =
-            Op::Release(Release { lock: wish.acquire.lock.clone(), token: Some(grant.token), result, use_number: 0 });
-        self.world.judge.lock().give_up(wish.serial);
-        let outcome = self.send(call, Some(wish.serial), &wish.by, op).await?.outcome;
-        if matches!(outcome, Outcome::Released | Outcome::NotHolder) {
-            self.world.judge.lock().check_gone(grant.fence);
         }
         Ok(outcome)
     }

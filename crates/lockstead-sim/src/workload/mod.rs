@@ -9,6 +9,7 @@ mod notes;
 mod pipeline;
 mod reader;
 mod redis;
+mod release;
 mod serve;
 mod wish;
 
@@ -20,6 +21,8 @@ use tokio::task::JoinSet;
 
 pub(crate) use self::client::{Call, Client};
 pub(crate) use self::holder::{at_least_ms, break_of};
+#[cfg(test)]
+pub(crate) use self::release::release_by_token;
 pub(crate) use self::wish::{DELAY_MS_MAX, LARGE_LABELS, TTL_MS_MAX, owner_of, padded, plain_acquire};
 #[cfg(test)]
 pub(crate) use self::{client::Undecided, wish::Wish};
@@ -67,10 +70,12 @@ pub(crate) enum Kind {
     Notes,
     /// Steps work under an owner's hold, which is released meanwhile.
     Pipeline,
+    /// A caller chooses its request id, and sends it again for its next use of the lock.
+    ChosenId,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 20] = [
+    pub(crate) const ALL: [Self; 21] = [
         Self::Shared,
         Self::Semaphore,
         Self::Set,
@@ -91,6 +96,7 @@ impl Kind {
         Self::Poll,
         Self::Notes,
         Self::Pipeline,
+        Self::ChosenId,
     ];
 }
 

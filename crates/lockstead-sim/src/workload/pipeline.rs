@@ -4,13 +4,12 @@
 //! may deliver a copy of any request late.
 
 use futures::future::{join, join_all, join3};
-use lockstead_core::{
-    Acquire, Break, Caller, Fence, Grant, Op, Outcome, Release, Renew, Renewal, StepChange, StepId, Token,
-};
+use lockstead_core::{Acquire, Break, Caller, Fence, Grant, Op, Outcome, Renew, Renewal, StepChange, StepId, Token};
 use lockstead_raft::sim::Entropy as _;
 
 use super::client::{Call, Client, Undecided};
 use super::holder::{Promise, TRIES_MAX, at_least_ms, break_of};
+use super::release::{Ended, release_by_token, says_over};
 use super::wish::{TTL_MS_MAX, Wish, any_sequence, owner_of, plain_acquire};
 use super::{Kind, ttl};
 use crate::report::Rule;
@@ -19,6 +18,8 @@ use crate::world::sleep_ms;
 
 /// The chance that a request about a step has a late copy.
 const LATE_COPY_PERCENT: u64 = 15;
+/// The same for a release.
+const LATE_RELEASE_PERCENT: u64 = 30;
 
 impl Client {
     pub(super) async fn run_pipeline(&self) {
@@ -77,6 +78,7 @@ impl Client {
         let ttl = if self.dice.percent(60) { ttl(self.dice.within(1_000..=TTL_MS_MAX)) } else { acquire.ttl };
         let mut wish = self.register(Acquire { ttl, ..acquire }, self.any_key(), Vec::new());
         wish.acquire.owner = Some(owner_of(wish.serial));
+        wish.acquire.new_use = self.knows_uses();
         wish.acquire.request_id.take_if(|_| self.dice.percent(50));
         wish
     }
@@ -135,18 +137,15 @@ impl Client {
             return;
         }
         wish.released = Some(grant.fence);
-        let release = self.any_release(&wish, &grant);
-        let late_copy = self.maybe_send_late(&wish, release.clone());
-        let end_and_return = async {
-            let is_over = self.end_hold(&wish, &grant, release).await;
+        let ended = self.end_hold(&wish, &grant).await;
+        let come_back = async {
             match self.dice.within(1..=5) {
                 1 => self.renew_as_owner(&wish, &grant).await,
-                2 => self.acquire_again(wish.clone(), is_over.then_some(grant.fence)).await,
+                2 | 3 => self.acquire_again(wish.clone(), grant.fence, &ended).await,
                 _ => {}
             }
         };
-        self.world.judge.lock().give_up(wish.serial);
-        join(end_and_return, late_copy).await;
+        join(come_back, self.deliver_late(&wish, grant.fence, &ended.late)).await;
     }
 
     async fn renew_as_owner(&self, wish: &Wish, grant: &Grant) {
@@ -155,51 +154,48 @@ impl Client {
         let _whatever_comes = self.renew(self.any_call(0), wish, grant.fence, renew).await;
     }
 
-    /// A release by fence or by token.
-    fn any_release(&self, wish: &Wish, grant: &Grant) -> Op {
-        if self.dice.percent(60) {
-            self.step_op(wish, StepChange::Release(grant.fence, 0))
-        } else {
-            Op::Release(Release {
-                lock: wish.acquire.lock.clone(),
-                token: Some(grant.token),
-                result: None,
-                use_number: 0,
-            })
+    /// Releases a hold by its fence or by its token, or has it broken.
+    async fn end_hold(&self, wish: &Wish, grant: &Grant) -> Ended {
+        let is_by_fence = self.dice.percent(60);
+        let release = |use_number| {
+            if is_by_fence {
+                self.step_op(wish, StepChange::Release(grant.fence, use_number))
+            } else {
+                release_by_token(wish, grant, None, use_number)
+            }
+        };
+        if !self.sometimes(Kind::Break, 20) {
+            return self.release_call(wish, grant.fence, LATE_RELEASE_PERCENT, release).await;
         }
+        let late = self.dice.percent(LATE_COPY_PERCENT).then(|| release(0)).into_iter().collect();
+        Ended { is_over: self.break_hold(wish, grant.fence).await, late, at_risk: Some(grant.fence) }
     }
 
-    /// Releases a hold, or has it broken. Returns whether the owner was told that it has it no longer.
-    async fn end_hold(&self, wish: &Wish, grant: &Grant, release: Op) -> bool {
-        let (serial, by, op) = if self.sometimes(Kind::Break, 20) {
-            let breaking = break_of(wish.acquire.lock.clone(), grant.fence);
-            (None, &Caller::Trusted, Op::Break(Break { holder_is_dead: self.dice.percent(40), ..breaking }))
-        } else {
-            (Some(wish.serial), &wish.by, release)
-        };
+    /// Returns whether the owner was told that it has the hold no longer.
+    async fn break_hold(&self, wish: &Wish, fence: Fence) -> bool {
+        let op =
+            Op::Break(Break { holder_is_dead: self.dice.percent(40), ..break_of(wish.acquire.lock.clone(), fence) });
+        self.world.judge.lock().give_up(wish.serial);
         for _ in 0..TRIES_MAX {
-            match self.ask(serial, by, op.clone()).await {
-                None => {}
-                Some(Outcome::NeedsUpgrade | Outcome::Denied(_)) => break,
-                Some(_) => {
-                    self.world.judge.lock().check_gone(grant.fence);
-                    return true;
-                }
+            if let Some(outcome) = self.ask(None, &Caller::Trusted, op.clone()).await {
+                return says_over(&outcome);
             }
         }
         false
     }
 
-    /// The owner's next acquire, which has to wait for the steps of a hold that is `over`.
-    async fn acquire_again(&self, mut wish: Wish, over: Option<Fence>) {
+    /// The owner's next acquire. If the old hold is over, it has to wait for that hold's steps.
+    async fn acquire_again(&self, mut wish: Wish, old: Fence, ended: &Ended) {
+        wish.released = ended.at_risk;
+        self.pause(1..=100).await;
         let Some(grant) = self.acquire(&mut wish).await else { return };
-        if over == Some(grant.fence) {
+        if ended.is_over && grant.fence == old {
             let text = format!("request {} gets its released hold back", wish.serial);
             fail(Rule::Steps, Some(&wish.acquire.lock), text);
         }
-        self.pause(1..=500).await;
-        self.world.judge.lock().give_up(wish.serial);
-        self.end_hold(&wish, &grant, self.any_release(&wish, &grant)).await;
+        self.pause(20..=1_000).await;
+        let ended = self.end_hold(&wish, &grant).await;
+        self.deliver_late(&wish, grant.fence, &ended.late).await;
     }
 
     /// Repeats a request until it is decided, for about as long as an election takes.

@@ -27,8 +27,22 @@ pub(crate) struct Wish {
     pub(crate) acquire: Acquire,
     pub(super) by: Caller,
     pub(super) has_late_copy: bool,
+    /// Its request id outlasts the call, so it is never cancelled.
+    pub(crate) has_chosen_id: bool,
     /// A hold whose release may still arrive, so that the client must not count on it.
     pub(super) released: Option<Fence>,
+}
+
+impl Wish {
+    /// Whether a later call gets the hold of an earlier one.
+    pub(super) fn is_repeatable(&self) -> bool {
+        self.acquire.owner.is_some() || self.has_chosen_id
+    }
+
+    /// Whether its client acquires more than once. The judge knows one result for each run, so a job's client doesn't.
+    pub(super) fn may_come_back(&self) -> bool {
+        self.is_repeatable() && self.acquire.due.is_none()
+    }
 }
 
 /// Adds so many labels of 200 bytes.
@@ -94,7 +108,7 @@ impl Client {
         };
         let serial = self.world.judge.lock().register(request);
         let acquire = Acquire { request_id: Some(request_id(serial, 0)), metadata: label_of(serial), ..acquire };
-        Wish { serial, acquire, by, has_late_copy: false, released: None }
+        Wish { serial, acquire, by, has_late_copy: false, has_chosen_id: false, released: None }
     }
 
     /// An acquire with any options but an owner.
@@ -128,13 +142,21 @@ impl Client {
     pub(super) async fn wish(&self) -> Wish {
         let dice = &self.dice;
         let acquire = self.any_acquire();
-        let may_have_owner = acquire.due.is_none() && !acquire.terms().is_pool && acquire.sequence.is_none();
+        let may_repeat = !acquire.terms().is_pool && acquire.sequence.is_none();
+        let may_have_owner = may_repeat && acquire.due.is_none();
         let behind = if dice.percent(40) { self.waiters_of(&acquire.lock).await } else { Vec::new() };
         let mut wish = self.register(acquire, self.any_key(), behind);
         let has_owner = may_have_owner && self.sometimes(Kind::Owner, 25);
         wish.acquire.owner = has_owner.then(|| owner_of(wish.serial));
         wish.acquire.request_id.take_if(|_| dice.percent(if has_owner { 70 } else { 10 }));
+        wish.has_chosen_id = may_repeat && wish.acquire.request_id.is_some() && self.sometimes(Kind::ChosenId, 15);
+        wish.acquire.new_use = wish.is_repeatable() && self.knows_uses();
         wish
+    }
+
+    /// Whether a caller sends `new_use`. Earlier clients and plain HTTP don't.
+    pub(super) fn knows_uses(&self) -> bool {
+        self.dice.percent(70)
     }
 
     /// The wish of a second caller that has the same owner.

@@ -108,7 +108,9 @@ impl World {
         self.ended.take();
         self.ended_programs.take();
         trace::advance();
-        self.net.deliver();
+        for (program, response) in self.net.deliver() {
+            self.judge.lock().note_unread_response(program, &response);
+        }
         for number in self.numbers() {
             let mut machine = self.machine(number);
             trace::enter(number);

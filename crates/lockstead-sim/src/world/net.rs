@@ -70,6 +70,8 @@ struct State {
     ends: Vec<End>,
     /// The ends that have packets under way.
     sending: BTreeSet<usize>,
+    /// The responses that have come for connections which programs had closed, each with its machine.
+    unread: Vec<(usize, Vec<u8>)>,
 }
 
 #[derive(Default)]
@@ -112,8 +114,8 @@ enum Packet {
 
 impl Net {
     pub(crate) fn new(dice: Dice, latency_ms: u64) -> Self {
-        let (links, ports, ends, sending) = Default::default();
-        Self(Arc::new(Mutex::new(State { dice, latency_ms, links, ports, ends, sending })))
+        let (links, ports, ends, sending, unread) = Default::default();
+        Self(Arc::new(Mutex::new(State { dice, latency_ms, links, ports, ends, sending, unread })))
     }
 
     /// Opens a machine's port for a new process.
@@ -157,8 +159,8 @@ impl Net {
         }
     }
 
-    /// Delivers the packets that are due.
-    pub(crate) fn deliver(&self) {
+    /// Delivers the packets that are due. Returns the responses that no program will read, each with its machine.
+    pub(crate) fn deliver(&self) -> Vec<(usize, Vec<u8>)> {
         let (state, now) = (&mut *self.state(), now());
         for end in std::mem::take(&mut state.sending) {
             while let Some(packet) = state.next_due(end, now) {
@@ -168,6 +170,7 @@ impl Net {
                 state.sending.insert(end);
             }
         }
+        std::mem::take(&mut state.unread)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -251,6 +254,10 @@ impl State {
                 }
                 None => return self.send(number, Packet::Reset),
             },
+            Packet::Data(bytes) if end.is_closed && end.route.is_some() => {
+                self.unread.push((end.machine, bytes));
+                return self.send(number, Packet::Reset);
+            }
             Packet::Data(_) | Packet::Accept if end.is_closed => return self.send(number, Packet::Reset),
             Packet::Accept => end.is_open = true,
             Packet::Data(bytes) => end.received.extend(bytes),

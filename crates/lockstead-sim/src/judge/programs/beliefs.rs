@@ -8,7 +8,7 @@ use lockstead_sim_client::{Guard, Lease, LostReason};
 
 use super::calls::Call;
 use super::ends::End;
-use super::{Ending, UseNumber};
+use super::{Ending, UseId};
 use crate::judge::{Judge, fit, serial_of, short};
 use crate::report::{Rule, Seconds};
 use crate::tally::Rare;
@@ -29,7 +29,7 @@ pub(crate) enum Claimant {
 pub(super) struct Belief {
     pub(super) call: Call,
     claimant: Claimant,
-    fence: Fence,
+    pub(super) fence: Fence,
     locks: Vec<LockKey>,
     since: u64,
     /// The lease at the last look, and the true time at which that ends.
@@ -40,21 +40,24 @@ pub(super) struct Belief {
 }
 
 impl Judge {
-    pub(crate) fn call_is_granted(&mut self, number: UseNumber, fence: Fence, locks: Vec<LockKey>, claimant: Claimant) {
+    pub(crate) fn call_is_granted(&mut self, number: UseId, fence: Fence, locks: Vec<LockKey>, claimant: Claimant) {
         let call = self.end_call(number);
         self.say(call.serial, &format!("gets {}", short(fence)));
+        if call.intent.is_repeatable {
+            self.check_repeatable_grant(call);
+        }
         let since = now();
         let belief =
             Belief { call, claimant, fence, locks, since, lease: None, until: 0, lost_at: None, has_heard_loss: false };
         self.programs.beliefs.insert(number, belief);
     }
 
-    pub(crate) fn token_is_renewed(&mut self, number: UseNumber, lease: Lease) {
+    pub(crate) fn token_is_renewed(&mut self, number: UseId, lease: Lease) {
         self.programs.beliefs.get_mut(&number).expect("an open use").claimant = Claimant::BareToken(lease);
     }
 
     /// Notes that [`Guard::lost`] has returned.
-    pub(crate) fn loss_is_heard(&mut self, number: UseNumber, guard: &Guard) {
+    pub(crate) fn loss_is_heard(&mut self, number: UseId, guard: &Guard) {
         let mut belief = self.programs.beliefs.remove(&number).expect("an open use");
         belief.has_heard_loss = true;
         self.check_guard(&mut belief, guard);
@@ -62,11 +65,12 @@ impl Judge {
     }
 
     /// Notes that a caller has stopped its work, and is about to end its hold.
-    pub(crate) fn use_ends(&mut self, number: UseNumber, ending: Ending) -> End {
+    pub(crate) fn use_ends(&mut self, number: UseId, ending: Ending) -> End {
         let belief = self.programs.beliefs.remove(&number).expect("an open use");
         self.say(belief.call.serial, &format!("is done with {}: {ending:?}", short(belief.fence)));
         self.note_ending(belief.call.serial, belief.fence, ending);
-        End { call: belief.call, fence: belief.fence, ending, began: now(), until: belief.until }
+        let is_guard = matches!(belief.claimant, Claimant::Guard(_));
+        End { call: belief.call, fence: belief.fence, is_guard, ending, began: now(), until: belief.until }
     }
 
     /// Whether a program has asked for a guard with this TTL before a time, and has renewed it after that time.
@@ -127,7 +131,7 @@ impl Judge {
     }
 
     /// Checks that all who count on a lock fit. The guards of one repeatable request may share a hold.
-    fn check_exclusion(&self, number: UseNumber) {
+    fn check_exclusion(&self, number: UseId) {
         let own = &self.programs.beliefs[&number];
         for lock in &own.locks {
             let rivals = self.programs.beliefs.values().filter(|it| it.until > now() && it.locks.contains(lock));

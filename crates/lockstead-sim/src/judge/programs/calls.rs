@@ -1,10 +1,12 @@
 //! The checks of acquires: each ends in time, and its error is true.
 
+use lockstead_api::ErrorCode;
+use lockstead_core::Level;
 use lockstead_sim_client::{AcquireError, CallError};
 
-use super::{Intent, UseNumber};
+use super::{Intent, UseId};
 use crate::judge::calm::at_most_ms;
-use crate::judge::{Judge, Serial};
+use crate::judge::{Judge, Serial, position};
 use crate::report::Rule;
 use crate::tally::Rare;
 use crate::trace::{count, now};
@@ -37,7 +39,7 @@ pub(super) struct Call {
 }
 
 impl Judge {
-    pub(crate) fn call_begins(&mut self, serial: Serial, how: Acquiring) -> UseNumber {
+    pub(crate) fn call_begins(&mut self, serial: Serial, how: Acquiring) -> UseId {
         let intent = self.programs.intents[&serial];
         let name = self.requests[serial].locks[0].name();
         self.say(serial, &format!("asks for {name} with a TTL of {} ms: {how:?}", intent.ttl_ms));
@@ -46,14 +48,14 @@ impl Judge {
         self.programs.uses
     }
 
-    pub(crate) fn call_is_dropped(&mut self, number: UseNumber) {
+    pub(crate) fn call_is_dropped(&mut self, number: UseId) {
         let call = self.end_call(number);
         self.say(call.serial, "is dropped");
         self.programs.fate(call.serial).end_use();
         count(Rare::CallDropped);
     }
 
-    pub(crate) fn call_fails(&mut self, number: UseNumber, error: &AcquireError) {
+    pub(crate) fn call_fails(&mut self, number: UseId, error: &AcquireError) {
         let Call { serial, intent, how, began } = self.end_call(number);
         self.say(serial, &format!("fails: {error}"));
         self.programs.fate(serial).end_use();
@@ -73,6 +75,9 @@ impl Judge {
                 had_trouble
             }
             AcquireError::Call(CallError::OutcomeUnknown { .. }) => had_trouble,
+            AcquireError::Call(CallError::BadRequest(refusal)) if refusal.code() == ErrorCode::NeedsUpgrade => {
+                intent.is_repeatable && self.log.tables[position(self.log.index_before(began))].level() < Level::SIX
+            }
             _ => false,
         };
         if !is_true {
@@ -80,7 +85,7 @@ impl Judge {
         }
     }
 
-    pub(super) fn end_call(&mut self, number: UseNumber) -> Call {
+    pub(super) fn end_call(&mut self, number: UseId) -> Call {
         let call = self.programs.calls.remove(&number).expect("a call ends once");
         if self.is_calm_since(call.began) {
             count(Rare::CallServed);

@@ -1,4 +1,4 @@
-//! The check of the result of a guard's release or keep.
+//! The check of the result of a release or a keep.
 
 use lockstead_core::Fence;
 use lockstead_sim_client::ReleaseError;
@@ -17,6 +17,7 @@ const KEEP_MS_MIN: u64 = 100;
 pub(crate) struct End {
     pub(super) call: Call,
     pub(super) fence: Fence,
+    pub(super) is_guard: bool,
     pub(super) ending: Ending,
     pub(super) began: u64,
     /// The end of the guard's lease.
@@ -26,13 +27,13 @@ pub(crate) struct End {
 impl Judge {
     pub(crate) fn end_returns(
         &mut self,
-        &End { call, fence, ending, began, until }: &End,
+        &End { call, fence, is_guard, ending, began, until }: &End,
         result: &Result<(), ReleaseError>,
     ) {
         let was_released = self.programs.fates[&call.serial].released == Some(fence);
         let is_true = match (ending, result) {
             // Another guard may have the token, or may have released it.
-            _ if call.intent.is_repeatable => true,
+            _ if call.intent.is_repeatable && is_guard => true,
             (Ending::Keep { length_ms }, Ok(())) => {
                 let kept_until = call.began + at_least_ms(length_ms.saturating_sub(KEEP_MS_MIN));
                 self.note_promise(fence, kept_until);

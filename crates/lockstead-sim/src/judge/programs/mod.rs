@@ -2,11 +2,13 @@
 //!
 //! A *use* of a lock is one acquire, which `calls.rs` checks, and then the time with its grant, which `beliefs.rs`
 //! checks. `ends.rs` checks the result of its release or keep, and `orphans.rs` that no hold outlasts it.
+//! `repeats.rs` follows the uses that share a hold, by an owner or a chosen request id.
 
 mod beliefs;
 mod calls;
 mod ends;
 mod orphans;
+mod repeats;
 
 use std::collections::BTreeMap;
 
@@ -22,14 +24,14 @@ use crate::trace::{fail, note, now};
 use crate::workload::ttl;
 use crate::world::Freeze;
 
-pub(crate) type UseNumber = u64;
+pub(crate) type UseId = u64;
 
 /// The facts of a program's request that a [`Request`] lacks.
 #[derive(Clone, Copy)]
 pub(crate) struct Intent {
     pub(crate) program: usize,
     pub(crate) ttl_ms: u64,
-    /// It has an owner or the program's own request id, and is used many times.
+    /// It has an owner or the program's own request id, and is used many times, also after a restart.
     pub(crate) is_repeatable: bool,
     /// No other request wants its lock.
     pub(crate) is_private: bool,
@@ -39,9 +41,9 @@ pub(crate) struct Intent {
 pub(super) struct Programs {
     intents: BTreeMap<Serial, Intent>,
     fates: BTreeMap<Serial, Fate>,
-    uses: UseNumber,
-    calls: BTreeMap<UseNumber, Call>,
-    beliefs: BTreeMap<UseNumber, Belief>,
+    uses: UseId,
+    calls: BTreeMap<UseId, Call>,
+    beliefs: BTreeMap<UseId, Belief>,
     machines: BTreeMap<usize, Moments>,
     /// For the rest of this calm, each program may be cut off from one node.
     pub(super) has_detour: bool,
@@ -50,6 +52,7 @@ pub(super) struct Programs {
 /// The last moments at which something happened to a program.
 #[derive(Clone, Copy, Default)]
 struct Moments {
+    started: u64,
     frozen: u64,
     suspended: u64,
     /// The start of the newest use whose guard was renewed.
@@ -63,6 +66,7 @@ impl Judge {
         let fate = Fate::new(intent, self.term());
         self.programs.intents.insert(serial, intent);
         self.programs.fates.insert(serial, fate);
+        self.uses.raising.extend(intent.is_repeatable.then_some(serial));
         serial
     }
 
@@ -79,9 +83,10 @@ impl Judge {
         self.check_open_calls(program);
     }
 
-    /// Notes that a program was killed. Its locks are left to expire.
+    /// Notes that a program was killed. Its locks are left to expire, or to the next program on its machine.
     pub(crate) fn forget_program(&mut self, program: usize) {
-        let Programs { intents, fates, calls, beliefs, .. } = &mut self.programs;
+        let Programs { intents, fates, calls, beliefs, machines, .. } = &mut self.programs;
+        machines.entry(program).or_default().started = now();
         calls.retain(|_, call| call.intent.program != program);
         beliefs.retain(|_, belief| belief.call.intent.program != program);
         for (_, fate) in fates.iter_mut().filter(|(serial, _)| intents[serial].program == program) {

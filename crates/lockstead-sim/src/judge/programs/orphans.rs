@@ -24,7 +24,7 @@ pub(super) struct Fate {
     /// The term in which it was made.
     term: u64,
     ended_at: Option<u64>,
-    granted_at: u64,
+    pub(super) granted_at: u64,
     /// The hold that its caller has used, and how that has ended.
     used: Option<(Fence, Ending)>,
     /// The last hold that a release has ended.
