@@ -4,10 +4,10 @@
 //!
 //! Invariants:
 //! 1. A token is not released while another guard holds it, or while an acquire that may bring it is in flight.
-//! 2. No acquire with a request id begins while a guard's release for that id is in flight.
+//! 2. No guard's acquire with a request id begins while a guard's release for that id is in flight.
 //! 3. A release by the bare token is never put off. Every guard of that token is lost, also one whose grant crosses it.
 //! 4. A guard whose lease is over starts no release: another program with its request id may have the token by then.
-//! 5. A release that was put off is dropped if a bare token is acquired meanwhile, because it would end that use.
+//! 5. A release that was put off is dropped if a bare token is granted meanwhile, because it would end that use.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -63,7 +63,7 @@ struct Calls {
     releases: usize,
     /// Guards, and releases that are put off.
     users: usize,
-    /// A release is put off, and no acquire of a bare token has begun since.
+    /// A release is put off, and no bare token has been granted since.
     is_release_owed: bool,
     /// A token that a guard has kept, since when, and for how long.
     kept: Option<(Token, Moment, Duration)>,
@@ -177,11 +177,16 @@ pub(crate) fn checkpoint() -> Checkpoint {
     registry().releases.checkpoint()
 }
 
-/// Whether a release has crossed the grant since its checkpoint, which then moves to the present.
-pub(crate) fn is_crossed(granted: &mut Granted) -> bool {
-    let Some(checked) = &mut granted.checked else { return false };
-    let releases = &registry().releases;
-    releases.has_crossed(granted.answer.token, std::mem::replace(checked, releases.checkpoint()))
+/// Whether a caller may have a grant: no release has crossed it since its checkpoint, which then moves to the present.
+/// `bare` is the request of a caller without a guard (invariant 5).
+pub(crate) fn accept(granted: &mut Granted, bare: Option<&Repeatable>) -> bool {
+    let Some(checked) = &mut granted.checked else { return true };
+    let mut registry = registry();
+    if let Some(calls) = bare.and_then(|request| registry.calls.get_mut(request)) {
+        calls.is_release_owed = false;
+    }
+    let since = std::mem::replace(checked, registry.releases.checkpoint());
+    !registry.releases.has_crossed(granted.answer.token, since)
 }
 
 /// Waits until no release of the token is in flight.
@@ -234,10 +239,6 @@ impl Registry {
             Release::Now(counted)
         }
     }
-
-    fn is_releasing(&self, request: &Repeatable) -> bool {
-        self.calls.get(request).is_some_and(|calls| calls.releases > 0)
-    }
 }
 
 /// The request id is a secret.
@@ -256,18 +257,13 @@ impl Repeatable {
         Some(Self { names, request_id })
     }
 
-    /// Drops the releases that are put off, and waits for those in flight.
-    pub(crate) async fn begin_bare_acquire(&self) {
-        if let Some(calls) = registry().calls.get_mut(self) {
-            calls.is_release_owed = false;
-        }
-        until(|registry| (!registry.is_releasing(self)).then_some(())).await;
-    }
-
     /// Waits for the releases in flight, and counts an acquire for a guard.
     pub(crate) async fn begin_acquire(&self) -> Counted {
-        until(|registry| (!registry.is_releasing(self)).then(|| registry.count(self, |calls| &mut calls.acquires)))
-            .await
+        until(|registry| {
+            let is_releasing = registry.calls.get(self).is_some_and(|calls| calls.releases > 0);
+            (!is_releasing).then(|| registry.count(self, |calls| &mut calls.acquires))
+        })
+        .await
     }
 
     /// Counts a guard, and later its release if that is put off.

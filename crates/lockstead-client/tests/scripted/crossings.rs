@@ -55,14 +55,18 @@ async fn a_release_that_was_put_off_does_not_end_a_later_use_of_the_bare_token()
     let guard = lock.acquire().await.unwrap();
     let second = tokio::spawn(async move { lock.acquire().await });
     until(|| node.hanging() > 0).await;
-    guard.release().await.unwrap();
 
-    let other = FakeNode::start_with_rule(move |_| say(200, &grant)).await;
+    let other = FakeNode::start_with_rule(move |_| Step::SayOnceResumed(200, grant.clone())).await;
     let lock = client(&[&other.endpoint]).lock("put-off").request_id(REQUEST_ID);
-    lock.try_acquire().await.unwrap();
+    let release = async {
+        until(|| !other.asked().is_empty()).await;
+        guard.release().await.unwrap();
+        other.resume();
+    };
+    tokio::join!(lock.try_acquire(), release).0.unwrap();
     second.abort();
     assert!(second.await.is_err());
-    // This waits for a release in flight.
+    // A release in flight would cross this grant, which then waits for its end.
     lock.try_acquire().await.unwrap();
     assert!(node.asked().iter().all(|asked| asked.target.ends_with("acquire")), "{:?}", node.asked());
 }
