@@ -110,8 +110,8 @@ func (c *cluster) decide(r call) (status int, body string) {
 	return 200, fmt.Sprintf(`{"token":%q,"fence":%d,"ttl_ms":%d,"expires_in_ms":%[3]d,"waited_ms":0}`, g.token(), g.fence, g.ttl)
 }
 
-func otherUse(number any) string {
-	return fmt.Sprintf(`{"error":{"code":"other_use","message":"acquired again","use_number":%v}}`, number)
+func otherUse(number int) string {
+	return fmt.Sprintf(`{"error":{"code":"other_use","message":"acquired again","use_number":%d}}`, number)
 }
 
 // grant returns a copy of the grant of a lock. Its fence is 0 if the lock is free.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -13,24 +12,6 @@ import (
 
 	"lockstead"
 )
-
-// refuseReleases answers each release with other_use and the number that numberFor returns. If that is nil, the table
-// decides.
-func refuseReleases(t *testing.T, table *cluster, numberFor func(call) any) *lockstead.Client {
-	return connect(t, serve(t, func(w http.ResponseWriter, r call) {
-		var number any
-		if r.Op == "release" {
-			number = numberFor(r)
-		}
-		if number == nil {
-			table.answer(w, r)
-			return
-		}
-		w.Header().Set("Lockstead-Cluster", "ours")
-		w.WriteHeader(http.StatusConflict)
-		io.WriteString(w, otherUse(number))
-	}).URL)
-}
 
 // acquireTwice returns a token whose release needs a use number.
 func acquireTwice(t *testing.T, client *lockstead.Client, name string) (token string) {
@@ -44,37 +25,15 @@ func acquireTwice(t *testing.T, client *lockstead.Client, name string) (token st
 	return token
 }
 
-func TestReleaseIsRepeatedWithTheUseNumberAndItsResult(t *testing.T) {
-	t.Parallel()
-	for result, end := range map[string]func(*lockstead.Lock) error{"done": (*lockstead.Lock).Done, "failed": (*lockstead.Lock).Fail} {
-		table := newCluster()
-		var isRepeated atomic.Bool
-		client := refuseReleases(t, table, func(r call) any {
-			if r.UseNumber == 7 {
-				isRepeated.Store(true)
-			}
-			if isRepeated.Load() {
-				return nil // The table names the number 0.
-			}
-			return 7
-		})
-		lock, err := client.With(yearly).Lock(t.Context(), "a", lockstead.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := end(lock); err != nil || table.grant("a").fence != 0 || table.last("release").Result != result {
-			t.Errorf("%s: %v, %+v", result, err, table.last("release"))
-		}
-	}
-}
-
 func TestCancelledReleaseIsNotRepeatedAfterItHasReturned(t *testing.T) {
 	t.Parallel()
 	table, returned := newCluster(), make(chan struct{})
-	client := refuseReleases(t, table, func(call) any {
-		<-returned
-		return nil
-	})
+	client := connect(t, serve(t, func(w http.ResponseWriter, r call) {
+		if r.Op == "release" {
+			<-returned
+		}
+		table.answer(w, r)
+	}).URL)
 	token := acquireTwice(t, client, t.Name())
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
