@@ -247,10 +247,8 @@ fn calls_lie_in_these_bytes() {
     let request_id = "01 10 30313233343536373839616263646566";
     check_op(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01"));
     let token = Some(Token([0xab; 16]));
-    check_op(
-        Op::Release(Release { lock: lock(), token, result: None, use_number: 0 }),
-        &format!("01 {LOCK} 01 {TOKEN}"),
-    );
+    let release = Release { lock: lock(), token, result: None, use_number: 0 };
+    check_op(Op::Release(release), &format!("01 {LOCK} 01 {TOKEN}"));
     let renew = |proof| Op::Renew(Renew { lock: lock(), proof, ttl: Some(Ttl::DEFAULT), done: false });
     check_op(renew(Proof::Token(token)), &format!("02 {LOCK} 00 01 {TOKEN} 01 fb3075 00"));
     check_op(renew(Proof::Owner(OwnerName::parse("me").unwrap())), &format!("02 {LOCK} 01 026d65 01 fb3075 00"));
