@@ -34,6 +34,9 @@ def free_port() -> int:
     with _giving:
         for port in _ports:
             with socket.socket() as tried:
+                # A process that another thread forks now keeps this socket until it executes its program. With this
+                # option, the socket is not in the way of a listener meanwhile.
+                tried.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
                 try:
                     tried.bind((LOOPBACK, port))
                 except OSError:
