@@ -165,6 +165,23 @@ impl Readable {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeyHash(pub [u8; 32]);
 
+impl KeyHash {
+    /// The stand-in for the hash of a key that has no secret: 16 zero bytes, and 16 that make it unique. To find a text
+    /// with this SHA-256 is as hard as to guess a secret.
+    #[must_use]
+    pub fn of_no_secret(random: [u8; 16]) -> Self {
+        let mut hash = [0; 32];
+        hash[16..].copy_from_slice(&random);
+        Self(hash)
+    }
+
+    /// Whether this is the hash of a secret, and not [a stand-in](Self::of_no_secret).
+    #[must_use]
+    pub fn is_of_a_secret(self) -> bool {
+        self.0[..16] != [0; 16]
+    }
+}
+
 /// Kept out of logs.
 impl fmt::Debug for KeyHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -225,6 +242,13 @@ impl Key {
     #[must_use]
     pub fn is_revoked(&self) -> bool {
         self.scopes.is_empty()
+    }
+
+    /// The hash by which a JWT that names this key acts as it. `None` if the key has a secret, because whoever can
+    /// choose a claim must not become an existing program.
+    #[must_use]
+    pub fn hash_for_jwts(&self) -> Option<KeyHash> {
+        self.secrets.first().map(|secret| secret.hash).filter(|hash| !hash.is_of_a_secret())
     }
 
     /// Whether it was revoked or has expired.
@@ -555,6 +579,17 @@ mod tests {
         for old in [1, 2, 4] {
             assert_eq!(change(&mut keys, "worker", rotate(old, 0)), Err(KeyRefusal::Exists), "a late copy");
         }
+    }
+
+    #[test]
+    fn a_jwt_stands_only_for_a_key_without_a_secret() {
+        let mut keys = Keys::default();
+        let stand_in = KeyHash::of_no_secret([7; 16]);
+        let scopes = vec![Scope::parse("read:*").unwrap()];
+        change(&mut keys, "pod", KeyAction::New { hash: stand_in, scopes, expires_in_ms: None, locks_max: None })
+            .unwrap();
+        change(&mut keys, "worker", new(1, &["read:*"])).unwrap();
+        assert_eq!(keys.iter().map(Key::hash_for_jwts).collect::<Vec<_>>(), [Some(stand_in), None]);
     }
 
     #[test]
