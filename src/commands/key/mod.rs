@@ -52,6 +52,10 @@ pub(crate) struct NewKeyArgs {
     /// --sequence number on up to N locks. The three limits are counted separately.
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
+    /// Create a key without a secret, for programs that sign in with a JWT. Name it ISSUER.VALUE, after an entry of the
+    /// nodes' --issuers-file and the value of its claim. Nothing is printed on stdout.
+    #[arg(long)]
+    no_secret: bool,
     #[command(flatten)]
     nodes: Nodes,
 }
@@ -84,10 +88,15 @@ pub(crate) struct RevokeKeyArgs {
 pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
     block_on(async {
         match command {
-            KeyCommand::New(NewKeyArgs { name, allow, expires, locks_max, nodes }) => {
+            KeyCommand::New(NewKeyArgs { name, allow, expires, locks_max, no_secret, nodes }) => {
                 let new = NewKey { name, allow, expires_in: expires, locks_max };
-                let text = until_signal(client(&nodes)?.new_key(&new)).await?;
-                print_secret(text.as_str().as_bytes()).await?;
+                if no_secret {
+                    until_signal(client(&nodes)?.new_key_without_secret(&new)).await?;
+                    say(&format!("key {} has no secret: programs sign in with a JWT that names it", new.name));
+                } else {
+                    let text = until_signal(client(&nodes)?.new_key(&new)).await?;
+                    print_secret(text.as_str().as_bytes()).await?;
+                }
                 warn_of_mistakes(&new, &nodes);
             }
             KeyCommand::Apply(args) => apply::run(args).await?,

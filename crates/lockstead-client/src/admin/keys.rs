@@ -41,9 +41,22 @@ impl Client {
     /// # Errors
     /// [`CallError`]. If the outcome is unknown, do it again.
     pub async fn new_key_with(&self, new: &NewKey, secret: &Secret) -> Result<(), CallError> {
+        self.post_new_key(new, key_hash_hex(key_hash(secret.as_str()))).await
+    }
+
+    /// Makes a key that has no secret. A program acts as this key by sending a JWT that names it.
+    ///
+    /// # Errors
+    /// [`CallError`]. If the outcome is unknown, do it again.
+    pub async fn new_key_without_secret(&self, new: &NewKey) -> Result<(), CallError> {
+        let unique = random::request_id().map_err(CallError::NoRandomness)?;
+        self.post_new_key(new, format!("{unique:0>64}")).await
+    }
+
+    async fn post_new_key(&self, new: &NewKey, sha256: String) -> Result<(), CallError> {
         let body = NewKeyBody {
             key: new.name.clone(),
-            sha256: key_hash_hex(key_hash(secret.as_str())),
+            sha256,
             allow: new.allow.clone(),
             expires_in_ms: new.expires_in.map(unsigned_ms),
             locks_max: new.locks_max,
