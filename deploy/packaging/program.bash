@@ -123,6 +123,20 @@ make_wheel() {
     (cd "$tree" && VERSION=$version MACHINE=${machine_of[$arch]} quietly hatchling build -t wheel --directory "$made")
 }
 
+# add_public_cas ROOT: gives an image Mozilla's CAs, as Debian packs them, and their licence. This machine's own bundle
+# won't do, because it also has the CAs that its administrator has added.
+add_public_cas() {
+    local notices=$1/usr/share/doc/ca-certificates files source
+    files=$(dpkg-query --listfiles ca-certificates | grep '^/usr/share/ca-certificates/mozilla/.*\.crt$' | LC_ALL=C sort) ||
+        fail "the image needs the package ca-certificates. Install it"
+    mkdir -p "$1/etc/ssl/certs" "$notices"
+    # Unlike cat, awk ends the last line of each file.
+    xargs --delimiter='\n' awk 1 <<<"$files" >"$1/etc/ssl/certs/ca-certificates.crt"
+    install -m 644 /usr/share/doc/ca-certificates/copyright "$notices"
+    source=$(dpkg-query --show --showformat='${source:Package}=${source:Version}' ca-certificates)
+    echo "To get the source of /etc/ssl/certs/ca-certificates.crt, run: apt-get source $source" >"$notices/README"
+}
+
 # In Docker's format, because the OCI format has no field for the health check. Podman and containerd read it too.
 make_image() {
     local tree=$work/$arch/image name=localhost/lockstead:$version
@@ -132,6 +146,7 @@ make_image() {
     mkdir -p "$tree"/context/{data,root/tmp,root/usr/bin}
     cp "$program" LICENSE "$notices" "$tree/context/root"
     ln -s /lockstead "$tree/context/root/usr/bin/lockstead"
+    add_public_cas "$tree/context/root"
     chmod -R g-s "$tree"
     chmod 1777 "$tree/context/root/tmp"
     "${buildah[@]}" bud --quiet --pull-never --format docker --platform "linux/$arch" --timestamp "$SOURCE_DATE_EPOCH" \

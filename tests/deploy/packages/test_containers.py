@@ -6,17 +6,21 @@ Of a release, the tests build only the image, and without PGO.
 import json
 import re
 import shutil
+import ssl
+import subprocess
 from functools import partial
+from pathlib import Path
 
 import pytest
 
 from tests.deploy.packages.docker import DOCKER_TOOLS, new_docker
 from tests.deploy.packages.podman import PODMAN_TOOLS, new_podman
 from tests.deploy.packages.support import ARCH, run, section
+from tests.support.cluster import Cluster
 from tests.support.expect import PATIENCE, eventually
 from tests.support.marks import ON_CGROUP_V1
 from tests.support.packaging import IMAGE_TOOLS, Image, make_release
-from tests.support.tools import Unpacked
+from tests.support.tools import AS_ROOT, Unpacked
 
 pytestmark = [pytest.mark.full, pytest.mark.needs(*IMAGE_TOOLS)]
 
@@ -26,6 +30,8 @@ ENGINES = [
 ]
 BUSYBOX = Unpacked("busybox-static")
 USER = "65532"
+BUNDLE = "etc/ssl/certs/ca-certificates.crt"
+PEM = re.compile("(?s)-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----")
 # The lock in the manual's ENTRYPOINT.
 JOB_LOCK = "jobs/nightly"
 PUBLISHED = "--publish=127.0.0.1:7401:7401"
@@ -110,6 +116,32 @@ def hold(lockstead, name):
 
 def test_the_image_is_for_this_cpu(image):
     assert image.arch == ARCH
+
+
+def test_the_image_has_debians_cas_with_their_licence_and_none_of_this_machine(image: Image) -> None:
+    packed = (image.root / BUNDLE).read_text()
+    debians = [file.read_text() for file in Path("/usr/share/ca-certificates/mozilla").glob("*.crt")]
+    assert sorted(PEM.findall(packed)) == sorted(PEM.findall("".join(debians)))
+    assert ssl.create_default_context(cadata=packed).cert_store_stats()["x509"] > 100
+    assert "Mozilla Public License Version 2.0" in (image.root / "usr/share/doc/ca-certificates/copyright").read_text()
+
+
+@pytest.mark.needs(AS_ROOT)
+def test_without_a_ca_of_its_own_the_program_trusts_those_of_the_image(image: Image, tmp_path: Path) -> None:
+    root = shutil.copytree(image.root, tmp_path / "root", symlinks=True)
+    with Cluster(1, image.root / "lockstead", tmp_path / "cluster", speaks_tls=True) as cluster:
+        key = cluster.certificates.new_key(cluster.endpoints, "reader", "read:*")
+        command = shutil.which("chroot"), f"--userspec={USER}:{USER}", root, "/lockstead", "list", "--timeout=10s"
+        variables = {"LOCKSTEAD_ENDPOINTS": cluster.endpoints, "LOCKSTEAD_KEY": key}
+        call = partial(subprocess.run, command, env=variables, capture_output=True, text=True, timeout=PATIENCE)
+        refused = call()
+        assert refused.returncode != 0
+        assert "LOCKSTEAD_CA" in refused.stderr
+
+        with (root / BUNDLE).open("a") as bundle:
+            bundle.write(cluster.certificates.ca.read_text())
+        trusting = call()
+        assert trusting.returncode == 0, trusting.stderr
 
 
 def test_without_arguments_the_image_serves_until_it_is_stopped(engine, lockstead):
