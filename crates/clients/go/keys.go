@@ -13,11 +13,12 @@ import (
 )
 
 // keyFileBytesMax limits what is read, since a wrong path may lead to a disk.
-const keyFileBytesMax = 1024
+// A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
+const keyFileBytesMax = 8192 + 64
 
 var (
-	keyAsPath     = regexp.MustCompile(`^[^\w./]*lsk_[^./\\]{29,}$`)
-	wellFormedKey = regexp.MustCompile(`^lsk_[!-~]*$`)
+	keyAsPath     = regexp.MustCompile(`^[^\w./]*(lsk_[^./\\]{29,}|eyJ[^/\\]{29,})$`)
+	wellFormedKey = regexp.MustCompile(`^(lsk_|eyJ)[!-~]*$`)
 	// A key is ASCII, so this turns UTF-16 into UTF-8, too.
 	withoutByteOrderMarks = strings.NewReplacer("\xef\xbb\xbf", "", "\xff\xfe", "", "\xfe\xff", "", "\x00", "")
 )
@@ -98,7 +99,7 @@ func readKeyFile(path string) (string, error) {
 	case key == "":
 		return "", fmt.Errorf("the key file %s is empty", path)
 	case !wellFormedKey.MatchString(key):
-		return "", fmt.Errorf("the key file %s holds no key: a key begins with lsk_ and has no spaces", path)
+		return "", fmt.Errorf("the key file %s holds no key: a key begins with lsk_ or eyJ, and has no spaces", path)
 	}
 	return key, nil
 }

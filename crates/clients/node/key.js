@@ -6,7 +6,8 @@ const { fs } = require("./builtins.js");
 
 /** @typedef {import("./log.js").Log} Log */
 
-const FILE_BYTES_MAX = 1_024;
+// A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
+const FILE_BYTES_MAX = 8_192 + 64;
 
 class Key {
   /** @type {string | undefined} */
@@ -90,7 +91,7 @@ function savedText(bytes) {
 /** @param {string | URL} file */
 function readKey(file) {
   // People mix up the key and its file.
-  const shown = String(file).replace(/lsk_[\w-]{32,}/g, "lsk_…");
+  const shown = String(file).replace(/(lsk_|eyJ)[\w.-]{32,}/g, "$1…");
   /** @param {string} why */
   const unusable = (why) => new Error(`the key file ${shown} ${why}`);
   let bytes;
@@ -104,8 +105,8 @@ function readKey(file) {
     throw unusable(`has more than ${FILE_BYTES_MAX} bytes: no key is so long`);
   }
   const key = bare(savedText(bytes));
-  if (/^lsk_[!-~]+$/.test(key)) return key;
-  throw unusable(key ? "must have one key that begins with lsk_" : "is empty");
+  if (/^(lsk_|eyJ)[!-~]+$/.test(key)) return key;
+  throw unusable(key ? "must have one key, lsk_… or eyJ…" : "is empty");
 }
 
 /**

@@ -132,7 +132,7 @@ function printable(text) {
 function harmless(text) {
   const clean = text
     .slice(0, 2 * TEXT_LENGTH_MAX)
-    .replace(/lsk_[\w-]+|[0-9a-f]{32,}/g, "…")
+    .replace(/(lsk_|eyJ)[\w.-]+|[0-9a-f]{32,}/g, "…")
     .replace(UNPRINTABLE, "?");
   const isCut = text.length > TEXT_LENGTH_MAX;
   return isCut ? `${clean.slice(0, TEXT_LENGTH_MAX)}…` : clean;

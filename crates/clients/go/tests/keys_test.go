@@ -65,6 +65,17 @@ func TestKeyFileIsReadAgainWhenItsKeyIsRefused(t *testing.T) {
 	}
 }
 
+func TestLongestJWTFitsAKeyFileButIsNoPath(t *testing.T) {
+	jwt := "eyJ.secret-_." + strings.Repeat("a", 8192-13)
+	file := write(t, filepath.Join(t.TempDir(), "key"), "\ufeff"+jwt+"\r\n")
+	if _, err := lockstead.New("https://127.0.0.1:1", lockstead.KeyFile(file)); err != nil {
+		t.Error(err)
+	}
+	if _, err := lockstead.New("https://127.0.0.1:1", lockstead.KeyFile(jwt)); err == nil || strings.Contains(err.Error(), "secret") {
+		t.Error(err)
+	}
+}
+
 func TestUnusableKeyFileIsNamedButNotShown(t *testing.T) {
 	folder := t.TempDir()
 	for _, file := range []string{
@@ -72,7 +83,7 @@ func TestUnusableKeyFileIsNamedButNotShown(t *testing.T) {
 		filepath.Join(folder, "missing"),
 		write(t, filepath.Join(folder, "empty"), "\n"),
 		write(t, filepath.Join(folder, "two"), "lsk_secret\nlsk_secret"),
-		write(t, filepath.Join(folder, "long"), strings.Repeat("lsk_secret", 200)),
+		write(t, filepath.Join(folder, "long"), strings.Repeat("lsk_secret", 1000)),
 	} {
 		_, err := lockstead.New("https://127.0.0.1:1", lockstead.KeyFile(file))
 		if err == nil || !strings.Contains(err.Error(), file) || strings.Contains(err.Error(), "secret") {

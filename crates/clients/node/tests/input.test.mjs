@@ -97,12 +97,25 @@ test("a key file that is no use is named, and its content is not", (t) => {
   const isClear = ({ message }) =>
     message.includes(keyFile) && !message.includes("hidden");
   assert.throws(make, isClear);
-  for (const content of [" \n", "lsk_hidden\nmore", "lsk_hidden".repeat(200)]) {
+  for (const content of [" \n", "lsk_hidden\nmore", "lsk_hidden".repeat(999)]) {
     writeFileSync(keyFile, content);
     assert.throws(make, isClear);
   }
   writeFileSync(keyFile, "\ufeff lsk_hidden\r\n");
   make();
+});
+
+test("the longest JWT fits a key file, but is no path", (t) => {
+  const folder = mkdtempSync(join(tmpdir(), "lockstead-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const make = (keyFile) => new Client("https://127.0.0.1:1", { keyFile });
+  const jwt = "eyJ.hidden-_.".padEnd(8_192, "a");
+  writeFileSync(join(folder, "key"), `\ufeff${jwt}\r\n`);
+  make(join(folder, "key"));
+  assert.throws(
+    () => make(jwt),
+    ({ message }) => !message.includes("hidden"),
+  );
 });
 
 test("a keep that is over releases the lock", limit, async () => {

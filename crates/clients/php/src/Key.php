@@ -13,7 +13,8 @@ use InvalidArgumentException;
  */
 final class Key
 {
-    private const FILE_BYTES_MAX = 1024;
+    /** A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end. */
+    private const FILE_BYTES_MAX = 8192 + 64;
 
     /** @var resource holds the key, because no dump shows what is in a resource */
     private readonly mixed $vault;
@@ -30,7 +31,7 @@ final class Key
     /** @throws InvalidArgumentException */
     public static function fromFile(#[\SensitiveParameter] string $path): self
     {
-        if (preg_match('~^[^\w./]*lsk_~', $path) && !file_exists($path)) {
+        if (preg_match('~^[^\w./]*(lsk_|eyJ)~', $path) && !file_exists($path)) {
             throw new InvalidArgumentException('keyFile or LOCKSTEAD_KEY_FILE must be a path, not the key itself');
         }
         $warnings = new Warnings();

@@ -38,7 +38,7 @@ final class Text
     /** Shortens a proxy's text, and hides keys, tokens and request ids, because a proxy may echo the request. */
     public static function quoted(string $text): string
     {
-        $text = (string) preg_replace('/lsk_[\w-]+|[\da-f]{32}/', '(hidden)', $text);
+        $text = (string) preg_replace('/(lsk_|eyJ)[\w.-]+|[\da-f]{32}/', '(hidden)', $text);
         return self::printable(self::cut($text, self::QUOTED_BYTES_MAX));
     }
 }

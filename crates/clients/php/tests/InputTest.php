@@ -80,6 +80,7 @@ final class InputTest extends TestCase
             [['logger' => new stdClass()], 'logger'],
             [['endpoints' => 'https://node', 'key' => "lsk_secret\r\nheader: 1"], 'key'],
             [['endpoints' => 'https://node', 'keyFile' => 'lsk_secret'], 'path'],
+            [['endpoints' => 'https://node', 'keyFile' => str_pad('eyJ.secret-_.', 8192, 'a')], 'path'],
             [['endpoints' => 'https://node', 'keyFile' => new SplFileInfo(__DIR__)], __DIR__],
             [['endpoints' => 'http://node', 'keyFile' => __FILE__], 'https'],
         ];

@@ -10,7 +10,8 @@ from ._inputs import path, string
 
 Path = str | os.PathLike[str]
 
-KEY_FILE_BYTES_MAX = 4096
+# A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
+KEY_FILE_BYTES_MAX = 8192 + 64
 
 
 class Access:
@@ -62,7 +63,7 @@ class Access:
 
 
 def _read(file: str) -> str:
-    if re.match(r"[^\w./]*lsk_", file) and not os.path.exists(file):
+    if re.match(r"[^\w./]*(lsk_|eyJ)", file) and not os.path.exists(file):
         raise ValueError("the key file must be the path of a file, not the key itself")
     try:
         with open(file, "rb") as opened:

@@ -89,6 +89,15 @@ def test_a_bad_key_file_is_named_unless_there_is_a_key_as_well(tmp_path, monkeyp
     lockstead.Client("https://127.0.0.1:1")
 
 
+def test_the_longest_jwt_fits_a_key_file_but_is_no_path(tmp_path):
+    jwt = "eyJ.secret-_.".ljust(8192, "a")
+    (tmp_path / "key").write_text(f"{jwt}\r\n", encoding="utf-8-sig")
+    lockstead.Client("https://127.0.0.1:1", key_file=tmp_path / "key")
+    with pytest.raises(ValueError, match="not the key itself") as refused:
+        lockstead.Client("https://127.0.0.1:1", key_file=jwt)
+    assert "secret" not in str(refused.value)
+
+
 def test_a_client_and_an_error_survive_their_way_to_another_process(client, name):
     with client.lock(name) as lock, pytest.raises(lockstead.Held) as held:
         pickle.loads(pickle.dumps(client)).acquire(name)

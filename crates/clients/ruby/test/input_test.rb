@@ -45,6 +45,15 @@ class InputTest < TestCase
     end
   end
 
+  def test_the_longest_jwt_fits_a_key_file_but_is_no_path
+    jwt = 'eyJ.secret-_.'.ljust(8192, 'a')
+    Dir.mktmpdir do |folder|
+      File.write("#{folder}/key", "\uFEFF#{jwt}\r\n")
+      Lockstead::Client.new(HTTPS, key_file: "#{folder}/key")
+    end
+    refute_includes assert_raises(ArgumentError) { Lockstead::Client.new(HTTPS, key_file: jwt) }.message, 'secret'
+  end
+
   def test_a_key_file_that_has_no_key_is_named
     Dir.mktmpdir do |folder|
       file = Pathname(folder) / 'key'

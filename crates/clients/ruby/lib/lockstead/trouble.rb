@@ -14,7 +14,7 @@ module Lockstead
   # +:failed+:: anything else
   class Trouble < StandardError # :nodoc:
     # Tokens, request ids and keys, which a proxy may repeat in its error page.
-    SECRET = /\h{32,}|lsk_[[:graph:]]{8,}/
+    SECRET = /\h{32,}|(?:lsk_|eyJ)[[:graph:]]{8,}/
 
     # Makes text from the network fit for messages and logs: short, and without secrets or control characters.
     def self.printable(text, length_max = 200)

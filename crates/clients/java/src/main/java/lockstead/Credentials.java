@@ -21,7 +21,8 @@ import org.jspecify.annotations.Nullable;
 
 /** The API key, and the certificates to trust. */
 final class Credentials {
-  private static final int KEY_FILE_BYTES_MAX = 1_024;
+  // A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
+  private static final int KEY_FILE_BYTES_MAX = 8_192 + 64;
   private static final int CA_FILE_BYTES_MAX = 16 << 20;
 
   private final @Nullable Path keyFile;
@@ -149,7 +150,7 @@ final class Credentials {
   /** No error shows what is in the file. */
   private static String readKey(Path path) {
     // A pasted key may begin with a space, a quote or a byte order mark.
-    if (path.toString().matches("[^\\w./\\\\]*lsk_[^./\\\\]{29,}")) {
+    if (path.toString().matches("[^\\w./\\\\]*(lsk_[^./\\\\]{29,}|eyJ[^/\\\\]{29,})")) {
       throw new IllegalArgumentException(
           "the key file is a key, not a path: put it into LOCKSTEAD_KEY");
     }
@@ -161,9 +162,9 @@ final class Credentials {
     }
     // A key is ASCII, so this drops byte order marks and also reads UTF-16.
     String key = bare(text.replaceAll("[\\x00\\xef\\xbb\\xbf\\xfe\\xff]", ""));
-    if (text.length() > KEY_FILE_BYTES_MAX || !key.matches("lsk_[!-~]*")) {
+    if (text.length() > KEY_FILE_BYTES_MAX || !key.matches("(lsk_|eyJ)[!-~]*")) {
       throw new IllegalArgumentException(
-          "the key file " + path + " holds no key: a key begins with lsk_ and has no spaces");
+          "the key file " + path + " holds no key: a key is one word, lsk_... or eyJ...");
     }
     return key;
   }
