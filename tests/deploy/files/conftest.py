@@ -1,5 +1,6 @@
 """One run of a real node on the sample configuration. The files of deploy/ are compared with what it did."""
 
+import math
 import re
 import subprocess
 from dataclasses import dataclass
@@ -9,7 +10,9 @@ import pytest
 
 from tests.support.cluster import Certificates, Node
 from tests.support.expect import eventually
+from tests.support.jwts import Issuer, JwksServer
 from tests.support.metrics import metrics_of
+from tests.support.ports import LOOPBACK, free_port
 from tests.support.product import under_test
 
 
@@ -33,9 +36,13 @@ def sample_run(program: Path, tmp_path_factory: pytest.TempPathFactory) -> Sampl
     alone = re.sub(r"(?m)^join = .*\n", "", sample)
     (folder / "node.toml").write_text(alone.replace("/etc/lockstead/tls", str(certificates.of_nodes)))
     trace = folder / "trace"
+    port = free_port()
+    issuer = Issuer(folder, jwks=f"https://{LOOPBACK}:{port}/jwks", ca_file=certificates.ca)
+    jwks_server = JwksServer(issuer.jwks_file, port, certificates)
 
     node = Node(1, program, folder)
     node.options = ["--config", folder / "node.toml", "--existing-cluster-file", folder / "state/existing-cluster"]
+    node.options += issuer.options
     node.variables = {"NOTIFY_SOCKET": str(folder / "notify"), "LOCKSTEAD_LOCK_METRICS": "deploy"}
     node.under = ["strace", "-D", "-f", "-qq", "-o", trace]
     node.start()
@@ -58,11 +65,14 @@ def sample_run(program: Path, tmp_path_factory: pytest.TempPathFactory) -> Sampl
         second_acquire = call("acquire", "deploy")
         job = call("exec", "job", "--schedule", "@daily", "--zone", "UTC", "--", "true")
         eventually(f"a metric of the job {job}", lambda: "lockstead_job_overdue" in series(), within=60)
+        age = f'lockstead_issuer_keys_age_seconds{{issuer="{issuer.name}"}}'
+        eventually("the node loads the signing keys", lambda: math.isfinite(metrics_of(node)[age]), within=60)
         metrics = series()
         node.process.terminate()
         exit_code = node.process.wait(60)
     finally:
         node.kill()
+        jwks_server.close()
     system_calls = set(re.findall(r"(?m)^\d+ +(\w+)\(", trace.read_text()))
     assert len(system_calls) >= 40, "too few system calls to mean anything: is the trace understood?"
     return SampleRun(first_acquire, second_acquire, job, metrics, exit_code, system_calls)

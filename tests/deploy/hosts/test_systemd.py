@@ -18,16 +18,19 @@ from tests.deploy.hosts.administrator import (
     on_host,
     run,
 )
-from tests.deploy.hosts.machines import HOST_TOOLS, Network
+from tests.deploy.hosts.machines import HOST_TOOLS, NAME_SERVER, Network
 from tests.support.expect import eventually
+from tests.support.jwts import Issuer
 from tests.support.manual import printed
 from tests.support.product import under_test
+from tests.support.tools import Debian
 
 pytestmark = [pytest.mark.full, pytest.mark.needs(*HOST_TOOLS)]
 
 SINGLE = "single.example"
 UMASKS = ["022", "027", "077", "002"]
 CHECK = "lockstead serve --check --config /etc/lockstead/lockstead.toml"
+SYSTEM_CAS = "/etc/ssl/certs/ca-certificates.crt"
 
 
 def expect(condition: object, what: str) -> None:
@@ -94,6 +97,34 @@ def test_the_check_foresees_the_rights_of_the_node_before_its_first_start(networ
     ]:
         said = on_host(SINGLE, f"{change}; set +e; {CHECK} 2>&1; echo exit $?")
         expect(re.search(expected, said), f"after `{change}`, the check says {expected}, and not:\n{said}")
+
+
+@pytest.fixture
+def issuer(tmp_path: Path) -> Issuer:
+    """It may have to fetch a library, so ask for it before the network, which has no route."""
+    return Issuer(tmp_path, jwks="https://issuer.example/test-jwks.json")
+
+
+@pytest.mark.needs(Debian("openssl"))
+def test_a_node_reads_an_issuers_file_of_root_and_fetches_the_signing_keys(
+    issuer: Issuer, network: Network, package: Path, tmp_path: Path
+) -> None:
+    install(network, SINGLE, package, "077")
+    said = run(f"lockstead setup cluster --node {SINGLE}")
+    run(commands_in(said, "scp"))
+    network.dns.addresses["issuer.example"] = NAME_SERVER
+    run("lockstead cert new public --node issuer.example")
+    server = f"openssl s_server -quiet -WWW -accept {NAME_SERVER}:443 -cert public/issuer.example/node.pem"
+    network.sandbox.start(*server.split(), cwd=tmp_path)
+
+    run(f"cat {issuer.issuers_file} | ssh root@{SINGLE} 'cat >/etc/lockstead/issuers.toml'")
+    run(f"cat public/ca.pem | ssh root@{SINGLE} 'umask 022; mkdir -p /etc/ssl/certs; cat >{SYSTEM_CAS}'")
+    on_host(SINGLE, """echo 'issuers_file = "/etc/lockstead/issuers.toml"' >>/etc/lockstead/lockstead.toml""")
+    expect(on_host(SINGLE, CHECK).startswith("ok: "), "the check foresees the rights that the unit gives")
+    run(commands_in(said, "ssh"))
+    run(f"lockstead key new {issuer.key_name('shop')} --no-secret --allow acquire:job")
+    (tmp_path / "jwt").write_text(issuer.jwt("shop"))
+    run("unset LOCKSTEAD_CERT; lockstead exec job --key-file jwt --timeout 1m -- true")
 
 
 def test_the_unit_retries_a_configuration_error_and_nobody_waits_for_that(network: Network, package: Path) -> None:
