@@ -299,6 +299,16 @@ groups:
           summary: "{{ $labels.cluster }}: API keys that expire soon: {{ $value }}"
           runbook: docs/operations.md#api-keys-that-expire
 
+      - alert: LocksteadIssuerKeysStale
+        # A node loads them every five minutes. The age is +Inf until its first load, which takes seconds.
+        expr: lockstead_issuer_keys_age_seconds{job="lockstead"} > 900
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.cluster }} can't load the signing keys of the issuer {{ $labels.issuer }}"
+          runbook: docs/operations.md#signing-keys-that-cant-be-loaded
+
   - name: lockstead-disk
     rules:
       - alert: LocksteadCommitSlow

@@ -1176,6 +1176,39 @@ tests:
               summary: "main: API keys that expire soon: 2"
               runbook: docs/operations.md#api-keys-that-expire
 
+  - name: one issuer is down for half an hour, one was never reached, and one is reached soon after the start
+    interval: 1m
+    input_series:
+      - series: up{job="lockstead", cluster="main", instance="a:1"}
+        values: "1x35"
+      - series: lockstead_issuer_keys_age_seconds{job="lockstead", cluster="main", instance="a:1", issuer="down"}
+        values: "0+60x30 0+60x4"
+      - series: lockstead_issuer_keys_age_seconds{job="lockstead", cluster="main", instance="a:1", issuer="never"}
+        values: "Inf Inf Inf Inf Inf"
+      - series: lockstead_issuer_keys_age_seconds{job="lockstead", cluster="main", instance="a:1", issuer="soon"}
+        values: "Inf 0+60x4 0+60x4"
+    promql_expr_test:
+      - expr: count by (alertname, issuer) (ALERTS{alertstate="firing"})
+        eval_time: 45s
+      - expr: count by (alertname, issuer) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="LocksteadIssuerKeysStale", issuer="never"}', value: 1}]
+      - expr: count by (alertname, issuer) (ALERTS{alertstate="firing"})
+        eval_time: 16m45s
+      - expr: count by (alertname, issuer) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="LocksteadIssuerKeysStale", issuer="down"}', value: 1}]
+      - expr: count by (alertname, issuer) (ALERTS{alertstate="firing"})
+        eval_time: 31m
+    alert_rule_test:
+      - alertname: LocksteadIssuerKeysStale
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: lockstead, cluster: main, instance: "a:1", issuer: down}
+            exp_annotations:
+              summary: "a:1 of main can't load the signing keys of the issuer down"
+              runbook: docs/operations.md#signing-keys-that-cant-be-loaded
+
   - name: a public certificate whose successor is refused
     interval: 1m
     input_series:
