@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper::header::HeaderValue;
-use lockstead_api::{KEY_PREFIX, Secret};
+use lockstead_api::{JWT_BYTES_MAX, JWT_PREFIX, KEY_PREFIX, Secret};
 use lockstead_core::saved_text;
 use rustls::client::{WantsClientCert, verify_server_name};
 use rustls::crypto::CryptoProvider;
@@ -24,8 +24,8 @@ use rustls_native_certs::load_native_certs;
 use crate::host::endpoint::{Endpoint, EndpointError};
 use crate::route::Leaders;
 
-/// No key is longer.
-const KEY_BYTES_MAX: u64 = 1_024;
+/// No key file is longer. Beside a JWT, it has room for a BOM, quotes and a line end.
+const KEY_BYTES_MAX: u64 = JWT_BYTES_MAX as u64 + 64;
 /// The names that give a certificate rights: those of the administrator and of nodes.
 const ROLE_NAMES: [&str; 2] = ["admin.lockstead", "peer.lockstead"];
 
@@ -147,6 +147,14 @@ impl Credentials {
         Self::read(nodes, value_of("LOCKSTEAD_CA").as_deref().map(Path::new), None, key.or(file.map(Key::File)))
     }
 
+    /// Replaces the key, also in all clones. The command line does so with the JWTs of GitHub.
+    #[doc(hidden)]
+    pub fn replace_key(&self, new: &Secret) -> Result<(), EndpointError> {
+        let header = header(new.as_str().as_bytes(), "the new key")?;
+        self.key.iter().for_each(|key| *key.header.lock().unwrap_or_else(PoisonError::into_inner) = header.clone());
+        Ok(())
+    }
+
     /// Those of a node. The certificates of all nodes bear this name, whatever their addresses are.
     #[must_use]
     pub fn of_a_node(tls: Arc<rustls::ClientConfig>, node_name: ServerName<'static>) -> Self {
@@ -166,7 +174,7 @@ fn read_key(file: &Path) -> Result<HeaderValue, EndpointError> {
     let mut text = Vec::new();
     let read = fs::File::open(file).and_then(|file| file.take(KEY_BYTES_MAX + 1).read_to_end(&mut text));
     if read.map_err(|error| unusable(file, error))? as u64 > KEY_BYTES_MAX {
-        return Err(unusable(file, format!("no key is longer than {KEY_BYTES_MAX} bytes")));
+        return Err(unusable(file, format!("no key is longer than {JWT_BYTES_MAX} bytes")));
     }
     header(&text, &file.display().to_string())
 }
@@ -174,13 +182,21 @@ fn read_key(file: &Path) -> Result<HeaderValue, EndpointError> {
 /// Files and variables often end with a line break.
 fn header(key: &[u8], source: &str) -> Result<HeaderValue, EndpointError> {
     let key = saved_text::decode(key);
-    let key = Some(saved_text::unquoted(&key))
-        .filter(|key| key.starts_with(KEY_PREFIX) && key.bytes().all(|byte| byte.is_ascii_graphic()));
+    let key =
+        Some(saved_text::unquoted(&key)).filter(|key| is_key(key) && key.bytes().all(|byte| byte.is_ascii_graphic()));
     let header = key.and_then(|key| HeaderValue::try_from(format!("Bearer {key}")).ok());
-    let why = || format!("a key begins with {KEY_PREFIX}, and has no spaces or special letters");
+    let why = || {
+        format!(
+            "a key begins with {KEY_PREFIX}, or with {JWT_PREFIX} if it is a JWT, and has no spaces or special letters"
+        )
+    };
     let mut header = header.ok_or_else(|| EndpointError { text: source.to_owned(), why: why() })?;
     header.set_sensitive(true);
     Ok(header)
+}
+
+fn is_key(text: &str) -> bool {
+    text.starts_with(KEY_PREFIX) || text.starts_with(JWT_PREFIX)
 }
 
 /// What trusts these CAs. Its keys are exchanged as nodes like it, without a question back.
@@ -229,7 +245,7 @@ fn certificates(file: &Path, pem: &str) -> Result<Vec<CertificateDer<'static>>, 
 fn unusable(file: &Path, why: impl fmt::Display) -> EndpointError {
     let text = file.display().to_string();
     let is_padding = |letter: char| letter.is_whitespace() || matches!(letter, '"' | '\'' | '\u{feff}');
-    if text.trim_start_matches(is_padding).starts_with(KEY_PREFIX) || text.contains("PRIVATE KEY") {
+    if is_key(text.trim_start_matches(is_padding)) || text.contains("PRIVATE KEY") {
         return EndpointError {
             text: "(a secret)".to_owned(),
             why: "give the name of a file, not its content".to_owned(),

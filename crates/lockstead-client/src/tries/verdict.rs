@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::StatusCode;
-use lockstead_api::{ACQUIRE_PATH, ErrorBody, ErrorCode};
+use lockstead_api::{ACQUIRE_PATH, ErrorBody, ErrorCode, JWT_PREFIX, KEY_PREFIX};
 use serde::de::DeserializeOwned;
 
 use crate::http::body::object;
@@ -68,7 +68,7 @@ fn from_non_node(response: &Response) -> Failure {
 /// a part of a grant.
 fn excerpt(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(&body[..body.len().min(4 * EXCERPT_CHARS_MAX)]);
-    if ["token", "request_id", lockstead_api::KEY_PREFIX].iter().any(|secret| text.contains(secret)) {
+    if ["token", "request_id", KEY_PREFIX, JWT_PREFIX].iter().any(|secret| text.contains(secret)) {
         return String::new();
     }
     let words: Vec<_> = text.split(|letter: char| !letter.is_ascii_graphic()).filter(|word| !word.is_empty()).collect();
