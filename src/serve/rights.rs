@@ -62,7 +62,7 @@ pub(super) fn check(options: &ServeOptions) -> Result<Verdict, Failure> {
 
 /// The files that a start reads outside the data directory. Some of them may not exist.
 fn files(options: &ServeOptions) -> Vec<PathBuf> {
-    let mut files: Vec<_> = options.config.iter().cloned().collect();
+    let mut files: Vec<_> = options.config.iter().chain(&options.issuers_file).cloned().collect();
     if let Some(dir) = &options.tls_dir {
         let own: &[&str] =
             if dir.join("tls.crt").exists() { &["tls.crt", "tls.key", "ca.crt"] } else { &["node.pem", "ca.pem"] };

@@ -7,6 +7,7 @@ use lockstead_core::{Limits, Ttl};
 use lockstead_raft::Tls;
 use rustix::process::{Resource, getrlimit};
 
+use crate::gate::Issuers;
 use crate::metrics::LogLines;
 
 pub(crate) const CONNECTIONS_MAX_DEFAULT: usize = 10_000;
@@ -44,6 +45,8 @@ pub struct ServerConfig {
     pub redis_default_ttl_ms: Option<u64>,
     /// The node's certificates. `None`: plain HTTP, without keys.
     pub tls: Option<Tls>,
+    /// Whose JWTs stand for API keys. By default nobody's.
+    pub issuers: Issuers,
     /// The metrics of this process's logging, for `/metrics` to show.
     pub log_lines: LogLines,
     /// The directory whose free space `/metrics` shows. `None`: it shows none.
@@ -68,6 +71,7 @@ impl Default for ServerConfig {
             job_metrics: vec![String::new()],
             redis_default_ttl_ms: None,
             tls: None,
+            issuers: Issuers::default(),
             log_lines: LogLines::default(),
             data_dir: None,
             limits: Limits::default(),

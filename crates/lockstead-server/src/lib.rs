@@ -20,7 +20,7 @@
 //! 2. When a client leaves, the future of its request is dropped, which withdraws a waiter. A request that could change
 //!    something is neither started nor continued after its client has left.
 //! 3. Every route names the permission that it needs, and `http/router.rs` wraps it in that check when it is added.
-//! 4. No lock token, owner or secret of an API key reaches a log line of this crate or a metric's label. Audit lines
+//! 4. No lock token, owner, JWT or secret of an API key reaches a log line of this crate or a metric's label. Audit lines
 //!    name keys, and the locks that operators broke, with the reason. Metrics name no locks but those of scheduled jobs.
 
 mod claim;
@@ -41,6 +41,7 @@ mod sim;
 mod unsent;
 
 pub use config::ServerConfig;
+pub use gate::{IssuerEntry, Issuers, fetch};
 pub use http::serve_while_starting;
 pub use jobs::timetable;
 pub use metrics::{LogLines, memory_warning, near_expiry};

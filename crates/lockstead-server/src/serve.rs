@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::{join, join5};
+use futures::future::{join, join3, join4};
 use lockstead_core::Caller;
 use lockstead_raft::Replica;
 use tokio::net::{TcpListener, TcpStream};
@@ -57,6 +57,7 @@ pub async fn serve<N: Node>(
         None => None,
     };
     let measuring = metrics.disk.measure(config.data_dir.clone());
+    let issuers = config.issuers.clone();
     let service =
         HttpService::new(node, config, Arc::clone(&gate), Arc::clone(&metrics), address.ip(), shutdown.clone());
     let workers = Workers::start()?;
@@ -73,7 +74,8 @@ pub async fn serve<N: Node>(
         join(accept_all(listener, &connections, &gate, serve), redis.shed_clients_without_leader()).await;
     };
     let load = gate.watch_load(&workers, &metrics);
-    shutdown.run_until_cancelled(join5(http, redis, measuring, load, service.track_state_age())).await;
+    let upkeep = join4(measuring, load, service.track_state_age(), issuers.keep_loading());
+    shutdown.run_until_cancelled(join3(http, redis, upkeep)).await;
     workers.finish().await;
     Ok(())
 }

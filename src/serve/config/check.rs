@@ -8,8 +8,9 @@ use lockstead_client::Endpoint;
 use lockstead_client::api::rfc3339;
 use lockstead_core::{Fence, HoldOff, Key, Keys, Ttl, WallTime};
 use lockstead_raft::{Backup, JoinAs, NewLineage, has_node};
+use lockstead_server::Issuers;
 
-use super::{BackupKeys, ServeOptions};
+use super::{BackupKeys, ServeOptions, issuers};
 use crate::serve::{existing_file, lineage};
 
 /// Options that are consistent with each other, and the values derived from them.
@@ -20,6 +21,7 @@ pub(crate) struct NodeConfig {
     pub(crate) peer_listen: SocketAddr,
     pub(crate) redis_listen: Option<SocketAddr>,
     pub(crate) redis_default_ttl_ms: Option<u64>,
+    pub(crate) issuers: Issuers,
     pub(crate) start_mode: StartMode,
 }
 
@@ -74,7 +76,9 @@ impl NodeConfig {
         options.check_measured_prefixes()?;
         let redis_default_ttl_ms =
             options.redis_default_ttl.map(|ttl| default_ttl_ms(ttl, options.ttl_max_ms)).transpose()?;
-        Ok(Self { listen, peer_listen, redis_listen, redis_default_ttl_ms, start_mode: start_mode(&options)?, options })
+        let issuers = issuers::of(&options)?;
+        let start_mode = start_mode(&options)?;
+        Ok(Self { options, listen, peer_listen, redis_listen, redis_default_ttl_ms, issuers, start_mode })
     }
 }
 

@@ -21,6 +21,8 @@ pub(crate) struct AuditLine {
     sender: Sender,
     call: String,
     pub(crate) object: AuditObject,
+    /// The `sub` of the caller's JWT.
+    pub(crate) subject: Option<String>,
     /// The HTTP status. `None` if the request got no response.
     pub(crate) status: Option<u16>,
     refusals: Arc<RateLimit>,
@@ -28,18 +30,20 @@ pub(crate) struct AuditLine {
 
 impl AuditLine {
     pub(super) fn new(by: String, sender: Sender, call: String, refusals: Arc<RateLimit>) -> Self {
-        Self { by, sender, call, object: AuditObject::default(), status: None, refusals }
+        Self { by, sender, call, object: AuditObject::default(), subject: None, status: None, refusals }
     }
 }
 
 impl Drop for AuditLine {
     fn drop(&mut self) {
-        let Self { by, sender, call, object, status, refusals } = self;
+        let Self { by, sender, call, object, subject, status, refusals } = self;
         if *status == Some(403) && !refusals.allow() {
             return;
         }
         let client = sender.address.map_or_else(|| "gone".to_owned(), |address| address.to_string());
         let object = object.0.get().map_or("", String::as_str);
-        tracing::info!(target: "audit", %by, %client, %object, status, "{call}");
+        // Quoted, because the issuer's users choose parts of it.
+        let sub = subject.as_deref().map(tracing::field::debug);
+        tracing::info!(target: "audit", %by, sub, %client, %object, status, "{call}");
     }
 }

@@ -1,11 +1,13 @@
 //! Access control for all protocols: who the caller is, what it may do, and whether it may wait.
 //!
 //! The protocols ask the [`Gate`]. It also begins their `audit` lines, keeps the `waiting_room`, and measures the `load`.
+//! `issuers` verifies JWTs.
 //!
 //! A node without TLS trusts every caller. The gate does not decide whether a key may take or renew a lock. The leader
 //! checks that together with the request itself, so that nothing is granted or renewed after a key was revoked.
 
 mod audit;
+mod issuers;
 mod load;
 mod rate_limit;
 mod renewal_load;
@@ -17,13 +19,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lockstead_api::{ErrorBody, ErrorCode, key_hash};
-use lockstead_core::{Caller, Denied, KeyHash, Keys, Readable, Target, Verb};
+use lockstead_core::{Caller, Denied, Keys, Readable, Target, Verb};
 use lockstead_raft::Role;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use self::audit::AuditLine;
 pub(crate) use self::audit::AuditObject;
+pub(crate) use self::issuers::Jwt;
+pub use self::issuers::{IssuerEntry, Issuers, fetch};
 use self::load::Load;
 use self::rate_limit::RateLimit;
 use self::renewal_load::{RenewalLoad, Totals};
@@ -55,6 +59,7 @@ const WARN_INTERVAL: Duration = Duration::from_mins(1);
 pub(crate) struct Gate<N> {
     node: N,
     requires_keys: bool,
+    issuers: Issuers,
     waiting_room: Arc<WaitingRoom>,
     pub(crate) load: Load,
     renewal_percent: AtomicU64,
@@ -68,6 +73,7 @@ impl<N: Locks> Gate<N> {
         Self {
             node,
             requires_keys: config.tls.is_some(),
+            issuers: config.issuers.clone(),
             waiting_room: Arc::new(WaitingRoom::new(waits_max(config.connections_max))),
             load: Load::default(),
             renewal_percent: AtomicU64::new(0),
@@ -87,27 +93,47 @@ impl<N: Locks> Gate<N> {
         }
     }
 
+    /// Whether a caller from this sender is known by its API key or JWT, and not by its certificate.
+    pub(crate) fn goes_by_key(&self, sender: Sender) -> bool {
+        self.identify(sender, None).is_none()
+    }
+
+    /// Verifies a JWT, and finds the API key that it stands for. It accepts an expired JWT.
+    pub(crate) async fn sign_in(&self, text: &str) -> Result<(Caller, Arc<Jwt>), Refused> {
+        let jwt = self.issuers.verify(text)?;
+        self.node.learn_cluster_time().await;
+        let now = self.node.cluster_time();
+        jwt.check_begun(now)?;
+        let in_force = |keys: &Keys| {
+            let hash = keys.get(&jwt.key)?.hash_for_jwts()?;
+            keys.in_force(hash, now).map(|_| hash)
+        };
+        let hash = match self.node.with_keys(in_force) {
+            Some(hash) => hash,
+            None => Box::pin(self.find_new_key(in_force)).await?.ok_or_else(|| jwt.without_key())?,
+        };
+        Ok((Caller::Key(hash), jwt))
+    }
+
     /// Refuses an API key that the cluster doesn't know, before the request causes any further work.
     pub(crate) async fn admit(&self, by: &Caller) -> Result<(), Refused> {
         let Caller::Key(hash) = by else { return Ok(()) };
         // Box this future, which rarely has work to do, to keep the future of every request small.
         if !self.node.with_keys(|keys| keys.name_of(*hash).is_some()) {
-            Box::pin(self.confirm_new_key(*hash)).await?;
+            let found = Box::pin(self.find_new_key(|keys| keys.name_of(*hash).map(drop))).await?;
+            found.ok_or_else(|| ErrorBody::denied(Denied::UnknownKey, Target::Cluster))?;
         }
         self.node.learn_cluster_time().await;
         Ok(())
     }
 
-    /// Checks an unknown key with a linearizable read, because this node may not have applied a new key yet.
-    async fn confirm_new_key(&self, hash: KeyHash) -> Result<(), Refused> {
+    /// Looks for an unknown key with a linearizable read, because this node may not have applied a new key yet.
+    async fn find_new_key<T: Send>(&self, find: impl FnOnce(&Keys) -> Option<T> + Send) -> Result<Option<T>, Refused> {
         if !self.unknown_keys.allow() {
             let message = "too many requests with unknown keys: try again in a second";
             return Err(ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000).into());
         }
-        if self.node.read(|table| table.keys().name_of(hash).is_some(), KEY_CHECK_TIME_MAX).await? {
-            return Ok(());
-        }
-        Err(ErrorBody::denied(Denied::UnknownKey, Target::Cluster).into())
+        Ok(self.node.read(|table| find(table.keys()), KEY_CHECK_TIME_MAX).await?)
     }
 
     /// Refuses a key that has expired or was revoked, as far as this node knows.
@@ -222,8 +248,9 @@ impl<N: Locks> Gate<N> {
     }
 
     /// Writes the audit line of a request that a key did not allow.
-    pub(crate) fn log_forbidden(&self, by: &Caller, sender: Sender, call: String) {
+    pub(crate) fn log_forbidden(&self, by: &Caller, subject: Option<&str>, sender: Sender, call: String) {
         if let Some(mut line) = self.begin_audit_line(by, sender, call) {
+            line.subject = subject.map(str::to_owned);
             line.status = Some(ErrorCode::Forbidden.http_status());
         }
     }

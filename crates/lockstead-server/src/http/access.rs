@@ -11,11 +11,12 @@ use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::MethodRouter;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use lockstead_api::{ErrorBody, ErrorCode};
+use lockstead_api::{ErrorBody, ErrorCode, JWT_PREFIX};
 use lockstead_core::{Caller, Target, Verb};
 use lockstead_raft::Role;
 
 use super::browser;
+use super::expiry::Expiry;
 use super::leader_headers::CLUSTER;
 use super::response::HttpResult;
 use super::state::Shared;
@@ -44,6 +45,8 @@ pub(super) enum Need {
     Admin,
     /// Any API key. The leader or the handler checks what it allows.
     Key,
+    /// As `Key`, but a JWT may have expired. The handler must check its operations with [`Expiry`].
+    Holder,
     /// As `Key`, or a node's certificate.
     KeyOrNode,
     /// As `Key`, but the key may also be the password of basic authentication, which is how Terraform sends it.
@@ -109,18 +112,27 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
     }
     let (sender, method) =
         (request.extensions().get::<Sender>().copied().unwrap_or_default(), request.method().clone());
-    let by = identify(shared, route.need, sender, request.headers())?;
+    let (by, expiry) = match jwt_in(request.headers(), route.need).filter(|_| shared.gate.goes_by_key(sender)) {
+        Some(jwt) => Box::pin(sign_in(shared, route.need, sender, jwt)).await?,
+        None => (identify(shared, route.need, sender, request.headers())?, Expiry::default()),
+    };
     shared.gate.count(sender.ip(), &by, 1);
     let admitted = admit(shared, route.need, &by).await.map_err(|refused| with_advice(route.need, refused));
     let mut line = None;
     if route.is_audited() {
         // Begin the line now, so that it is written even if the client leaves. The handler fills in the object.
         line = shared.gate.begin_audit_line(&by, sender, format!("{method} {:.PATH_CHARS_MAX$}", request.uri().path()));
+        if let Some(line) = &mut line {
+            line.subject = expiry.subject().map(str::to_owned);
+        }
         request.extensions_mut().insert(line.as_ref().map_or_default(|line| line.object.clone()));
     }
     let response: Response = match admitted {
         Ok(()) => {
             request.extensions_mut().insert(by.clone());
+            if expiry.0.is_some() {
+                request.extensions_mut().insert(expiry.clone());
+            }
             next.run(request).await
         }
         Err(refused) => refused.into_response(),
@@ -128,19 +140,44 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
     if let Some(line) = &mut line {
         line.status = Some(response.status().as_u16());
     } else if response.status() == StatusCode::FORBIDDEN {
-        shared.gate.log_forbidden(&by, sender, format!("{method} {}", route.path));
+        shared.gate.log_forbidden(&by, expiry.subject(), sender, format!("{method} {}", route.path));
     }
     Ok(response)
+}
+
+/// The bearer token, if it is a JWT and the route looks at JWTs.
+fn jwt_in(headers: &HeaderMap, need: Need) -> Option<&str> {
+    let bearer = credentials_in(headers, "bearer").map(str::trim).filter(|text| text.starts_with(JWT_PREFIX));
+    bearer.filter(|_| !matches!(need, Need::Nothing | Need::Link | Need::Password))
+}
+
+async fn sign_in<N: Node>(
+    shared: &Shared<N>,
+    need: Need,
+    sender: Sender,
+    jwt: &str,
+) -> Result<(Caller, Expiry), Refused> {
+    // A flood of bad JWTs counts towards its sender too.
+    let signed_in = shared.gate.sign_in(jwt).await.inspect_err(|_| shared.gate.count(sender.ip(), &Caller::Trusted, 1));
+    let (by, expiry) = signed_in.map(|(by, jwt)| (by, Expiry(Some(jwt))))?;
+    if need != Need::Holder {
+        expiry.check(&shared.node)?;
+    }
+    Ok((by, expiry))
+}
+
+/// The text after this scheme in the header `authorization`.
+fn credentials_in<'a>(headers: &'a HeaderMap, scheme: &str) -> Option<&'a str> {
+    let (given, text) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+    given.eq_ignore_ascii_case(scheme).then_some(text)
 }
 
 fn identify<N: Node>(shared: &Shared<N>, need: Need, sender: Sender, headers: &HeaderMap) -> Result<Caller, Refused> {
     if matches!(need, Need::Nothing | Need::Link) {
         return Ok(Caller::Trusted);
     }
-    let given = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
-    let after = |wanted| given.filter(|(scheme, _)| scheme.eq_ignore_ascii_case(wanted)).map(|(_, text)| text);
-    let password = after("basic").filter(|_| need == Need::Password).and_then(password_in);
-    match shared.gate.identify(sender, after("bearer").or(password.as_deref())) {
+    let password = credentials_in(headers, "basic").filter(|_| need == Need::Password).and_then(password_in);
+    match shared.gate.identify(sender, credentials_in(headers, "bearer").or(password.as_deref())) {
         Some(by) => Ok(by),
         None if matches!(need, Need::ReadCluster | Need::Metrics | Need::KeyOrNode)
             && sender.role == Some(Role::Node) =>
@@ -164,7 +201,7 @@ fn password_in(credentials: &str) -> Option<String> {
 async fn admit<N: Node>(shared: &Shared<N>, need: Need, by: &Caller) -> Result<(), Refused> {
     shared.gate.admit(by).await?;
     match need {
-        Need::Nothing | Need::Link | Need::Key | Need::KeyOrNode | Need::Password => Ok(()),
+        Need::Nothing | Need::Link | Need::Key | Need::Holder | Need::KeyOrNode | Need::Password => Ok(()),
         Need::Metrics if shared.gate.readable(by)?.has_metrics() => Ok(()),
         Need::Metrics => shared.gate.check_locally(by, Verb::Read, Target::Cluster).map_err(with_metrics_scope),
         Need::ReadCluster => shared.gate.check_locally(by, Verb::Read, Target::Cluster),

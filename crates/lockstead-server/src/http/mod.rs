@@ -5,6 +5,7 @@
 //! 2. `service` passes the request to the router that `router` has built. Afterwards it adds `leader_headers`, counts
 //!    the response and logs it. A long response gets a `long_body`.
 //! 3. `access` refuses web pages of other sites (`browser`), and asks the gate whether the caller may use the route.
+//!    `expiry` says what is left to a JWT that has expired.
 //! 4. The handler reads the `body`, asks the node, and makes its `response`.
 //!
 //! Handlers share one `state`. `streams` sends server-sent events, `scheduled` computes the period of an acquire with a
@@ -15,6 +16,7 @@ mod access;
 mod body;
 mod browser;
 mod connection;
+mod expiry;
 mod leader_headers;
 mod long_body;
 mod losses;

@@ -1,7 +1,7 @@
 //! The metrics that `GET /metrics` shows, and their registry.
 //!
 //! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log.
-//! `cluster` and `jobs` are gauges that are read from the node at each scrape. `process`, `disk` and `memory` ask the
+//! `cluster`, `jobs` and `issuers` are gauges that are read from the node at each scrape. `process`, `disk` and `memory` ask the
 //! operating system. `outlook` finds what will break next, for `cluster` and for the node's status. `sizing` checks the
 //! limits on locks against the memory limit.
 //! The metrics of Raft and of the store belong to `lockstead-raft`, and the node registers them here.
@@ -10,6 +10,7 @@
 
 mod cluster;
 mod disk;
+mod issuers;
 mod jobs;
 mod log_lines;
 mod memory;
@@ -98,6 +99,7 @@ impl Metrics {
             possible_deadlocks.clone(),
         );
         prefixed.register_collector(Box::new(disk.clone()));
+        prefixed.register_collector(Box::new(config.issuers.clone()));
         let registry = Arc::new(Mutex::new(registry));
         Self {
             registry,

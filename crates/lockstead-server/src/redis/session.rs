@@ -115,7 +115,7 @@ impl<'a, N: Node> Session<'a, N> {
         self.gate.count(self.sender.ip(), self.by.as_ref().unwrap_or(&Caller::Trusted), replies.len());
         for (command, reply) in commands.iter().zip(&replies) {
             if let (Reply::Error(Failure::Forbidden(_)), Some(by)) = (reply, &self.by) {
-                self.gate.log_forbidden(by, self.sender, format!("Redis {}", command.name.to_ascii_uppercase()));
+                self.gate.log_forbidden(by, None, self.sender, format!("Redis {}", command.name.to_ascii_uppercase()));
             }
         }
         replies

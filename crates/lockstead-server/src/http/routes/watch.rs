@@ -18,6 +18,7 @@ use lockstead_core::{Caller, Readable, Target, WallTime};
 use serde_json::json;
 
 use crate::http::access::Need;
+use crate::http::expiry::Expiry;
 use crate::http::name_search::NameSearch;
 use crate::http::response::{self, HttpResult};
 use crate::http::router::Routes;
@@ -81,7 +82,7 @@ async fn watch<N: Node>(
 ) -> HttpResult {
     let last_id = request.headers().get(LAST_EVENT_ID).map(|id| String::from_utf8_lossy(id.as_bytes()).into_owned());
     let query = WatchQuery::parse(request.uri().query().unwrap_or_default(), last_id)?;
-    let watcher = Box::pin(Watcher::begin(shared, sender, by.0, query)).await?;
+    let watcher = Box::pin(Watcher::begin(shared, sender, (by.0, Expiry::of(&request)), query)).await?;
     let chunks = futures::stream::unfold(watcher, async |mut watcher| {
         let chunk = watcher.next_chunk().await?;
         Some((Ok::<_, !>(chunk), watcher))

@@ -2,7 +2,8 @@
 //!
 //! Invariants:
 //! 1. The feed is read only after the connection has taken the previous chunk, so a slow client costs no memory.
-//! 2. Each read checks the caller's key against the same table, so no event from after a revocation is sent.
+//! 2. Each read checks the caller's key against the same table, so no event from after a revocation is sent. The
+//!    stream also ends when the caller's JWT has expired.
 //! 3. An id is sent only once the client has everything up to it.
 
 use std::collections::VecDeque;
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::limits::KeptState;
 use crate::gate::WaitPermit;
+use crate::http::expiry::Expiry;
 use crate::http::state::Shared;
 use crate::net::Sender;
 use crate::node::{Node, READ_TIME_MAX};
@@ -40,6 +42,7 @@ const SMALL_STATE_MAX: usize = 64;
 pub(in crate::http) struct Watcher<N> {
     shared: Arc<Shared<N>>,
     by: Caller,
+    expiry: Expiry,
     cluster: ClusterId,
     cursor: Cursor,
     step: Step,
@@ -66,7 +69,7 @@ impl<N: Node> Watcher<N> {
     pub(in crate::http) async fn begin(
         shared: Arc<Shared<N>>,
         sender: Sender,
-        by: Caller,
+        (by, expiry): (Caller, Expiry),
         query: WatchQuery,
     ) -> Result<Self, Refused> {
         let WatchQuery { watched, has_renewals, after, .. } = query;
@@ -87,6 +90,7 @@ impl<N: Node> Watcher<N> {
         Ok(Self {
             shared,
             by,
+            expiry,
             cluster,
             cursor,
             step: Step::Read(None),
@@ -124,6 +128,7 @@ impl<N: Node> Watcher<N> {
         let mut chunk = Vec::new();
         while chunk.is_empty() {
             self.until_there_is_work().await?;
+            self.expiry.check(&shared.node)?;
             let turn = shared.streams.pager.turn(&self.by).await;
             let made = match &mut self.step {
                 Step::Read(permit) => {
