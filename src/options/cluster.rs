@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use lockstead_client::{Client, ClientConfig, Credentials, Endpoint, Key};
 
-use super::{duration, endpoints};
+use super::{duration, endpoints, github};
 use crate::output::Failure;
 
 /// How to reach a cluster.
@@ -72,8 +72,8 @@ pub(crate) struct Access {
     /// The certificate of the cluster's CA, for https:// [default: the system's trusted CAs].
     #[arg(long, env = "LOCKSTEAD_CA", value_name = "FILE")]
     ca: Option<OsString>,
-    /// The file with this program's API key. The file is read again if the cluster refuses the key [default: the key in
-    /// the variable `LOCKSTEAD_KEY`].
+    /// The file with this program's API key or JWT. The file is read again if the cluster refuses the key [default: the
+    /// key in the variable `LOCKSTEAD_KEY`, or a GitHub job's JWT for the audience in `LOCKSTEAD_GITHUB_AUDIENCE`].
     #[arg(long, env = "LOCKSTEAD_KEY_FILE", value_name = "FILE")]
     key_file: Option<OsString>,
     /// The admin certificate, instead of an API key.
@@ -97,7 +97,15 @@ impl Access {
             Some(file) => Some(Key::File(file.to_owned())),
             None => env::var("LOCKSTEAD_KEY").ok().filter(|key| !key.is_empty()).map(|key| Key::Secret(key.into())),
         };
-        Credentials::read(nodes, ca, cert, key).map_err(Failure::usage)
+        let with_key = |key| Credentials::read(nodes, ca, cert, key).map_err(Failure::usage);
+        match env::var(github::AUDIENCE).ok().filter(|audience| !audience.is_empty()) {
+            Some(_) if key.is_some() || cert.is_some() => with_key(key),
+            Some(audience) if nodes.iter().all(Endpoint::is_tls) => {
+                github::credentials(&audience, |jwt| with_key(Some(jwt)))
+            }
+            Some(_) => Err(Failure::usage(format!("{} is for https:// addresses only", github::AUDIENCE))),
+            None => with_key(key),
+        }
     }
 }
 

@@ -35,6 +35,16 @@ enum Item {
     Flush(Sender<()>),
 }
 
+/// Starts a thread that gets no signals. Otherwise a signal that the program blocks later, in order to handle it, would go
+/// to this thread, and end the process.
+pub(crate) fn spawn_without_signals(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    // The thread inherits this mask.
+    let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK);
+    let spawned = thread::Builder::new().name(name.to_owned()).spawn(work);
+    let _valid_set = mask.and_then(|mask| mask.thread_set_mask());
+    spawned.map(drop)
+}
+
 impl LineQueue {
     /// Starts a queue that writes to `out`.
     pub(crate) fn to(out: impl Write + Send + 'static) -> Self {
@@ -44,11 +54,7 @@ impl LineQueue {
         let out: Arc<Mutex<dyn Write + Send>> = Arc::new(Mutex::new(out));
         let shared = Arc::clone(&out);
         let write = move || write_all(&mut *shared.lock().unwrap_or_else(PoisonError::into_inner), &items, &seen);
-        // The thread inherits this mask. If it could get signals, one that the program blocks later in order to handle it
-        // would go to this thread, and end the process.
-        let mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK);
-        let direct = thread::Builder::new().name("lines".to_owned()).spawn(write).is_err().then_some(out);
-        let _valid_set = mask.and_then(|mask| mask.thread_set_mask());
+        let direct = spawn_without_signals("lines", write).is_err().then_some(out);
         Self { queue, counts, direct }
     }
 

@@ -9,7 +9,7 @@
 mod addresses;
 mod exit;
 mod fields;
-mod lines;
+pub(crate) mod lines;
 mod listing;
 pub(crate) mod logging;
 mod moments;
