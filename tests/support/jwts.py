@@ -8,11 +8,16 @@ with Cluster(3, program, tmp_path / "cluster", speaks_tls=True, options=issuer.o
 
 import json
 import secrets
+import ssl
+import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, Literal
 
+from tests.support.cluster import Certificates, Cluster
+from tests.support.ports import LOOPBACK, free_port
 from tests.support.tools import PYJWT
 
 type Algorithm = Literal["RS256", "ES256"]
@@ -40,7 +45,9 @@ class SigningKey:
     def sign(self, claims: Mapping[str, object], **header: object) -> str:
         """A JWT with exactly these claims, even if they make no sense."""
         payload = json.dumps(claims, separators=(",", ":")).encode()
-        return PYJWT.module("jwt").PyJWS().encode(payload, self.private, self.algorithm, {"kid": self.kid} | header)
+        jwt = PYJWT.module("jwt")
+        key = jwt.Key.load(self.private, self.algorithm)
+        return jwt.PyJWS().encode(payload, key, self.algorithm, {"kid": self.kid} | header)
 
 
 def key_set(*keys: SigningKey) -> str:
@@ -97,6 +104,49 @@ class Issuer:
             self.settings["claim"]: value,
         }
         return self.key.sign({name: each for name, each in (usual | claims).items() if each is not None})
+
+
+class JwksServer(ThreadingHTTPServer):
+    """Serves a `jwks` file over https, with the certificate of a node."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            body = self.server.file.read_bytes()
+            self.send_response(200)
+            self.send_header("content-length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    def __init__(self, file: Path, port: int, certificates: Certificates) -> None:
+        super().__init__((LOOPBACK, port), self.Handler)
+        self.file = file
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        context.load_cert_chain(certificates.of_nodes / "node.pem")
+        self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
+
+    def close(self) -> None:
+        self.shutdown()
+        self.server_close()
+
+
+class TrustingCluster(Cluster):
+    """A cluster with TLS that trusts `issuer`, and fetches its signing key from `jwks_server`."""
+
+    def __init__(self, size: int, binary: Path, folder: Path, options: Sequence[str] = ()) -> None:
+        of_issuer = folder.with_name(f"{folder.name}-issuer")
+        certificates = Certificates(binary, of_issuer)
+        port = free_port()
+        self.issuer = Issuer(of_issuer, jwks=f"https://{LOOPBACK}:{port}/jwks", ca_file=certificates.ca)
+        self.jwks_server = JwksServer(self.issuer.jwks_file, port, certificates)
+        super().__init__(size, binary, folder, speaks_tls=True, options=[*options, *self.issuer.options])
+
+    def end(self) -> None:
+        super().end()
+        self.jwks_server.close()
 
 
 def as_toml(value: object) -> str:

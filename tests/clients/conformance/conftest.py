@@ -9,6 +9,7 @@ import pytest
 from tests.clients.conformance.registry import LeftOut
 from tests.clients.conformance.scheduler import Run, Scheduler
 from tests.support.balancers import BALANCERS
+from tests.support.cluster import Cluster
 from tests.support.languages import CLIENTS, TOOLS
 from tests.support.tools import Missing
 
@@ -29,7 +30,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 def why_left_out(run: Run, config: pytest.Config) -> str | None:
-    if run.balancer and run.is_disturbing:
+    if run.balancer and (run.is_disturbing or run.kind_of_cluster is not Cluster):
         return "it does not go through the load balancer"
     if config.getoption("kill_leader") and run.case.__name__.endswith(ABOUT_ORDER):
         return "a failover changes the order of the waiters"

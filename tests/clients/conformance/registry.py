@@ -21,6 +21,16 @@ def disturbing_case(function):
     return case(function)
 
 
+def on_cluster(kind):
+    """Gives a case a cluster of this subclass of `Cluster`. Those that disturb nothing share one with a single node."""
+
+    def mark(function):
+        function.kind_of_cluster = kind
+        return function
+
+    return mark
+
+
 def not_for(*languages, because):
     """Leaves a case out for clients that can't do it."""
 

@@ -42,6 +42,10 @@ class Run:
         return getattr(self.case, "is_disturbing", False)
 
     @property
+    def kind_of_cluster(self) -> type[Cluster]:
+        return getattr(self.case, "kind_of_cluster", Cluster)
+
+    @property
     def is_long(self) -> bool:
         return self.case.__module__.rpartition(".")[2] in LONG_TOPICS
 
@@ -69,6 +73,9 @@ class Scheduler(ExitStack):
         stranger = self.cluster(1, "stranger", options=STEADY)
         secured = self.cluster(3, "secured", speaks_tls=True, options=STEADY)
         self.shared = Shared(stranger, secured, crowd, bool(kill_seconds), self.folder)
+        clusters = {Cluster: cluster}
+        for kind in {run.kind_of_cluster for run in runs} - {Cluster}:
+            clusters[kind] = self.enter_context(kind(1, self.program, self.folder / kind.__name__, options=STEADY))
         names = {run.balancer for run in runs if run.balancer}
         self.balancers = {name: self.enter_context(Balancer(name, cluster, self.folder / name)) for name in names}
 
@@ -81,7 +88,7 @@ class Scheduler(ExitStack):
             if run.is_disturbing:
                 run.outcome = disturbed.submit(self.disturb, run)
             else:
-                run.outcome = calm.submit(self.attempt, run, cluster)
+                run.outcome = calm.submit(self.attempt, run, clusters[run.kind_of_cluster])
 
     def pool(self, threads: int) -> ThreadPoolExecutor:
         return self.enter_context(ThreadPoolExecutor(threads))
@@ -104,7 +111,7 @@ class Scheduler(ExitStack):
 
     def disturb(self, run: Run) -> None:
         folder = self.folder / f"{run.case.__name__}-{run.language}"
-        with Cluster(3, self.program, folder) as cluster:
+        with run.kind_of_cluster(3, self.program, folder) as cluster:
             self.attempt(run, cluster)
 
     def cancel(self, *pools: ThreadPoolExecutor) -> None:
