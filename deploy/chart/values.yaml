@@ -43,10 +43,27 @@ tls:
 # API keys by name. They are applied after each install and upgrade.
 keys: {}
 #  billing:
-#    allow: ["acquire:billing/*"]   # can't be changed later
-#    locksMax: 1000                 # optional; can't be changed later
+#    allow: ["acquire:billing/*"]
+#    locksMax: 1000                 # optional
 #    overlap: 24h                   # optional: how long the old secret works after a change
 #    existingSecret: billing-locks  # optional: your Secret, with the entry `key`. Default: the chart makes one
+
+# Who may sign JWTs that stand for API keys: the entries of `serve --issuers-file`, but without token_file. A change
+# restarts the nodes, one at a time. See docs/kubernetes.md#pods-without-a-secret.
+issuers: []
+#  - name: pods
+#    thisCluster: true   # the chart sets jwks, ca_file and token_file, and claim defaults to the pod's namespace
+#    iss: https://kubernetes.default.svc.cluster.local
+#    audience: lockstead
+#  - name: gitlab
+#    iss: https://gitlab.com
+#    audience: locks.example.com
+#    jwks: https://gitlab.com/oauth/discovery/keys
+#    claim: project_id
+#    require: {ref_protected: "true"}
+# The files that an issuer's jwks or ca_file names, as in {gitlab-ca.pem: "-----BEGIN CERTIFICATE-----..."}. They become
+# annotations of the pods, so they are not secret.
+issuerFiles: {}
 
 # Each node's volume. An upgrade alone can't change it: see docs/kubernetes.md#memory-and-disk.
 storage:
@@ -141,7 +158,7 @@ hooks:
 
 # For the Prometheus Operator.
 monitoring:
-  # A ServiceMonitor. With TLS it gets the API key `prometheus`, which allows read:*. For a new release,
+  # A ServiceMonitor. With TLS it gets the API key `prometheus`, which allows read:*. To narrow that,
   # define it in `keys` with allow: ["read:/metrics"].
   serviceMonitor: false
   # A PrometheusRule. The alerts cover all releases, so turn them on in one.

@@ -17,6 +17,37 @@
 {{- if and (eq $tls.source "none") .Values.keys }}
   {{- fail "keys need TLS: with tls.source=none the nodes check no keys." }}
 {{- end }}
+{{- if and (eq $tls.source "none") .Values.issuers }}
+  {{- fail "issuers need TLS: with tls.source=none the nodes check no JWTs." }}
+{{- end }}
+{{- $issuerFiles := .Values.issuerFiles | default dict }}
+{{- range list "issuers.toml" "kubernetes" }}
+  {{- if hasKey $issuerFiles . }}
+    {{- fail (printf "issuerFiles can't have %s: the chart uses that name." .) }}
+  {{- end }}
+{{- end }}
+{{- $issuerNames := list }}
+{{- range .Values.issuers }}
+  {{- if has .name $issuerNames }}
+    {{- fail (printf "Two issuers have the name %s." .name) }}
+  {{- end }}
+  {{- $issuerNames = append $issuerNames .name }}
+  {{- if and .thisCluster (or .jwks .ca_file) }}
+    {{- fail (printf "The issuer %s can't have jwks or ca_file: with thisCluster, the chart sets them." .name) }}
+  {{- end }}
+  {{- if and .thisCluster (eq .audience .iss) }}
+    {{- fail (printf "The issuer %s needs an audience of its own, such as lockstead. Tokens for its iss also work on the API server." .name) }}
+  {{- end }}
+  {{- if not (or .thisCluster (and .jwks .claim)) }}
+    {{- fail (printf "The issuer %s needs jwks and claim, or thisCluster: true." .name) }}
+  {{- end }}
+  {{- if and .jwks (not (hasPrefix "https://" .jwks)) (not (hasKey $issuerFiles .jwks)) }}
+    {{- fail (printf "The jwks of the issuer %s must be an https:// URL, or a name in issuerFiles." .name) }}
+  {{- end }}
+  {{- if and .ca_file (not (hasKey $issuerFiles .ca_file)) }}
+    {{- fail (printf "The ca_file of the issuer %s must be a name in issuerFiles." .name) }}
+  {{- end }}
+{{- end }}
 {{- if and (eq $tls.source "none") $tls.publicSecret }}
   {{- fail "tls.publicSecret needs TLS, but tls.source is none." }}
 {{- end }}
@@ -56,6 +87,9 @@
   {{- end }}
   {{- if and $.Values.leaderPriorities (hasPrefix "--leader-priority" .) }}
     {{- fail (printf "extraArgs can't have %s: it would override leaderPriorities." .) }}
+  {{- end }}
+  {{- if hasPrefix "--issuers-file" . }}
+    {{- fail (printf "extraArgs can't have %s: set issuers." .) }}
   {{- end }}
   {{- if hasPrefix "--redis-" . }}
     {{- fail (printf "extraArgs can't have %s: set redis.port and redis.defaultTtl." .) }}

@@ -27,7 +27,7 @@ metadata:
 spec:
   backoffLimit: 6
   ttlSecondsAfterFinished: 3600
-  # Exit code 2 is a wrong secret or wrong rights. Another try would only hide the message.
+  # Exit code 2 is a secret or a scope that is refused. Another try would only hide the message.
   podFailurePolicy:
     rules:
       - action: FailJob

@@ -38,6 +38,11 @@ spec:
       {{- /* A node reads its priority only at its start, so a change must restart it. */}}
       {{- $_ := set $annotations "lockstead/leader-priorities" (toJson .) }}
       {{- end }}
+      {{- if .Values.issuers }}
+      {{- range $file, $content := include "lockstead.issuerFiles" . | fromJson }}
+      {{- $_ := set $annotations (print "issuers.lockstead/" $file) $content }}
+      {{- end }}
+      {{- end }}
       {{- with $annotations }}
       annotations: {{ toJson . }}
       {{- end }}
@@ -84,6 +89,9 @@ spec:
             {{- end }}
             {{- if $podOptions }}
             - --config=/options/$(POD_NAME).toml
+            {{- end }}
+            {{- if .Values.issuers }}
+            - --issuers-file=/issuers/issuers.toml
             {{- end }}
             {{- with (.Values.redis).port }}
             - --redis-listen={{ $.Values.listen }}:{{ int . }}
@@ -142,6 +150,9 @@ spec:
             {{- if $podOptions }}
             - {name: options, mountPath: /options, readOnly: true}
             {{- end }}
+            {{- if .Values.issuers }}
+            - {name: issuers, mountPath: /issuers, readOnly: true}
+            {{- end }}
             {{- if .Values.restore.secret }}
             - {name: backup, mountPath: /backup, readOnly: true}
             {{- end }}
@@ -164,6 +175,9 @@ spec:
                     - {key: tls-combined.pem, path: public.pem}
         {{- else if $tls }}
         {{- include "lockstead.secretVolume" (list "tls" (include "lockstead.nodeSecret" .) "ca.crt" "tls.crt" "tls.key") | nindent 8 }}
+        {{- end }}
+        {{- if .Values.issuers }}
+        {{- include "lockstead.issuersVolume" . | nindent 8 }}
         {{- end }}
         {{- with .Values.restore.secret }}
         {{- include "lockstead.secretVolume" (list "backup" . "backup") | nindent 8 }}

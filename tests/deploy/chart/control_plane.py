@@ -18,12 +18,26 @@ from tests.support.product import under_test
 from tests.support.sandbox import SANDBOX_TOOLS
 from tests.support.tools import Conda, Debian
 
+
+class Helm3(Conda):
+    """It goes by the name `helm3`, so that both versions can be on the PATH."""
+
+    def fetch(self, folder):
+        super().fetch(folder)
+        (folder / "bin/helm").rename(folder / "bin/helm3")
+
+
+HELM3 = Helm3("kubernetes-helm=3.19.0")
 KUBERNETES = Conda("kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "etcd=3.4.16")
 CONTROL_PLANE_TOOLS = *SANDBOX_TOOLS, Debian("openssl"), KUBERNETES, HELM
 PORT = 6443
 TOKEN = "test"
 SERVICES = "10.96.0.0/16"
-CONTROLLERS = "statefulset,job,serviceaccount,endpointslice,disruption,garbagecollector,pvc-protection"
+# That of a cluster made by kubeadm.
+ISSUER = "https://kubernetes.default.svc.cluster.local"
+CONTROLLERS = (
+    "statefulset,job,serviceaccount,endpointslice,disruption,garbagecollector,pvc-protection,root-ca-cert-publisher"
+)
 GROUPS = {
     "endpointslices": "apis/discovery.k8s.io/v1",
     "jobs": "apis/batch/v1",
@@ -149,11 +163,11 @@ def control_plane(sandbox, folder, address="127.0.0.1", controller_options=""):
     kubeconfig.write_text(json.dumps(config))
     server = f"""kube-apiserver --etcd-servers=http://127.0.0.1:2379 --cert-dir=pki --secure-port={PORT}
         --bind-address={address} --advertise-address={address} --endpoint-reconciler-type=none
-        --kubelet-preferred-address-types=InternalIP
-        --service-cluster-ip-range={SERVICES} --token-auth-file=tokens.csv --service-account-issuer=test
+        --kubelet-preferred-address-types=InternalIP --authorization-mode=RBAC
+        --service-cluster-ip-range={SERVICES} --token-auth-file=tokens.csv --service-account-issuer={ISSUER}
         --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key"""
     controllers = f"""kube-controller-manager --kubeconfig=kubeconfig --leader-elect=false --secure-port=0
-        --controllers={CONTROLLERS} {controller_options}"""
+        --root-ca-file=pki/apiserver.crt --controllers={CONTROLLERS} {controller_options}"""
     etcd = "etcd", "--data-dir=etcd", "--unsafe-no-fsync"
     with settings_in(folder), daemon(sandbox, folder, *etcd), daemon(sandbox, folder, *server.split()):
         wait_for("the API server", lambda: run("kubectl", "get", "--raw=/readyz", check=False).returncode == 0)

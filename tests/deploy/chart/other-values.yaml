@@ -4,6 +4,10 @@ tls: {extraNames: [locks.example.com], extraIPs: [192.0.2.1], days: 90, publicSe
 keys:
   "1": {allow: ["read:a: b", "acquire:$(POD_NAME)"], locksMax: 10000000, overlap: 0}
   a-name-that-is-as-long-as-a-name-may-get: {allow: ["admin:*"], overlap: 1h 30m}
+issuers:
+  - {name: pods, thisCluster: true, iss: "https://kubernetes.example", audience: "1"}
+  - {name: "1", iss: "1", audience: "1", jwks: "1", claim: sub, ca_file: ca.pem, require: {a: b}}
+issuerFiles: {"1": "{}", ca.pem: "a: b\n- c"}
 storage: {size: 10Gi, className: fast}
 backup: {schedule: "@daily", claim: "1", keep: 0, shellImage: example.com/shell}
 service: {type: LoadBalancer, annotations: {example.com/internal: "true"}}

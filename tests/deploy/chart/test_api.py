@@ -9,27 +9,20 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.chart.control_plane import CONTROL_PLANE_TOOLS, Release, run, wait_for
+from tests.deploy.chart.control_plane import CONTROL_PLANE_TOOLS, HELM3, Release, run, wait_for
 from tests.support.manual import mentioned
 from tests.support.product import LAST_RELEASE_COMMIT, ROOT, under_test
-from tests.support.tools import Conda, Debian
+from tests.support.tools import Debian
 
-
-class Helm3(Conda):
-    """It goes by the name `helm3`, so that both versions can be on the PATH."""
-
-    def fetch(self, folder):
-        super().fetch(folder)
-        (folder / "bin/helm").rename(folder / "bin/helm3")
-
-
-pytestmark = [pytest.mark.full, pytest.mark.needs(*CONTROL_PLANE_TOOLS, Debian("git"), Helm3("kubernetes-helm=3.19.0"))]
+pytestmark = [pytest.mark.full, pytest.mark.needs(*CONTROL_PLANE_TOOLS, Debian("git"), HELM3)]
 
 CHART = under_test().tree / "deploy/chart"
 KEY = "keys.jobs.allow={acquire:jobs/*}"
 MONITORING = "monitoring.serviceMonitor=true,monitoring.alerts=true,monitoring.labels.release=prometheus"
 OWN_SECRETS = "tls.source=secret,tls.nodeSecret=our-node,tls.adminSecret=our-admin"
 BACKUP = "backup.schedule=0 4 * * *,backup.claim=backups"
+PODS = "issuers[0].name=pods,issuers[0].iss=kubernetes,issuers[0].audience=locks,issuers[0].thisCluster=true"
+CI = "issuers[0].name=ci,issuers[0].iss=ci,issuers[0].audience=locks,issuers[0].claim=project_id"
 VARIANTS = {
     "default": [],
     "one node": ["replicas=1", KEY],
@@ -231,6 +224,19 @@ def test_odd_release_names_get_valid_names_of_their_own(release):
         (f"tls.source=none,{KEY}", "keys need TLS"),
         ("keys.jobs.allow={write:jobs/*}", "allow"),
         ("keys.My_Key.allow={read:*}", "My_Key"),
+        (f"tls.source=none,{PODS}", "issuers need TLS"),
+        (f"{PODS},{PODS.replace('[0]', '[1]')}", "Two issuers have the name pods"),
+        (f"{PODS},issuers[0].name=our.pods", "/issuers/0/name"),
+        (f"{PODS},issuers[0].claim=email", "/issuers/0/claim"),
+        (f"{PODS},issuers[0].require.ref_protected=true", "want string"),
+        (f"{PODS},issuers[0].jwks=https://ci.example", "can't have jwks or ca_file"),
+        (f"{PODS},issuers[0].audience=kubernetes", "needs an audience of its own"),
+        (CI, "needs jwks and claim"),
+        (f"{CI},issuers[0].jwks=http://ci.example", "must be an https:// URL"),
+        (f"{CI},issuers[0].jwks=https://ci.example,issuers[0].ca_file=ca.pem", "must be a name in issuerFiles"),
+        (f"{CI},issuers[0].jwks=https://ci.example,issuers[0].token_file=/tls/tls.key", "token_file"),
+        (r"issuerFiles.issuers\.toml=x", "the chart uses that name"),
+        ("extraArgs={--issuers-file=/data/x}", "set issuers"),
         ("restore.secret=backup", "needs restore.keys"),
         ("backup.schedule=@daily", "needs backup.claim"),
         ("backup.schedule=daily,backup.claim=backups", "schedule"),

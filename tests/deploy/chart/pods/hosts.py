@@ -29,7 +29,7 @@ NUMBERS = 1, 2, 3
 # That of a cluster made by kubeadm.
 DNS_CACHE_S = 30
 # A silent host counts as unreachable after 20 s instead of 50.
-CONTROLLER_OPTIONS = """--controllers=cronjob,nodelifecycle,podgc,persistentvolume-binder,root-ca-cert-publisher
+CONTROLLER_OPTIONS = """--controllers=cronjob,nodelifecycle,podgc,persistentvolume-binder
     --controllers=pv-protection --node-monitor-grace-period=20s --node-monitor-period=2s"""
 # It has no provisioner, so each test brings its volumes.
 STORAGE_CLASS = {

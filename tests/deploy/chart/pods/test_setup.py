@@ -61,8 +61,15 @@ def test_one_node_runs_on_own_secrets_and_a_changed_key_is_rotated(cluster):
     with pytest.raises(lockstead.Refused):
         cluster.client(old).renew("jobs/one", token)
 
-    assert f"{cluster.name}-keys" in cluster.refusal("upgrade", "keys.jobs.allow={admin:*}")
-    assert "can't be changed" in cluster.shell(mentioned(PAGE, "API keys", "kubectl logs")).stdout
+    cluster.helm("upgrade", "keys.jobs.allow={acquire:jobs/one,acquire:reports/*}")
+    cluster.client(new).renew("jobs/one", token)
+    cluster.client(new).acquire("reports/one")
+    with pytest.raises(lockstead.Refused):
+        cluster.client(new).acquire("jobs/two")
+
+    cluster.api.put_secret(cluster.namespace, "our-key", {"key": b"too short"})
+    assert f"{cluster.name}-keys" in cluster.refusal("upgrade")
+    assert "lsk_" in cluster.shell(mentioned(PAGE, "API keys", "kubectl logs")).stdout
 
 
 def test_the_preferred_pod_leads_and_a_public_certificate_is_served(cluster):
