@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.bench import costs, exec_queue, guards, idle, memory, page, prefixes, redis, waits, watchers
+from tests.bench import costs, exec_queue, guards, idle, jwts, memory, page, prefixes, redis, waits, watchers
 from tests.bench.common import RunError, executable
 from tests.bench.peers import alive, compare, fleet, report, strain
 from tests.support import product
@@ -32,6 +32,7 @@ BENCHMARKS = {
     "page": (page.__doc__, page.add_options, page.run),
     "waits": (waits.__doc__, waits.add_options, waits.run),
     "prefixes": (prefixes.__doc__, prefixes.add_options, prefixes.run),
+    "jwts": (jwts.__doc__, jwts.add_options, jwts.run),
     "exec-queue": (exec_queue.__doc__, exec_queue.add_options, exec_queue.run),
     "idle": (idle.__doc__, idle.add_options, idle.run),
     "memory": (memory.__doc__, memory.add_options, memory.run),

@@ -51,10 +51,11 @@ def executable(text: str) -> Path:
     return Path(text).absolute()
 
 
-def output(*command: str | Path, seconds_max: int | None = None) -> str:
+def output(*command: str | Path, seconds_max: int | None = None, variables: dict[str, str] | None = None) -> str:
     name = Path(command[0]).name
+    environment = ENVIRONMENT | (variables or {})
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds_max, env=ENVIRONMENT, check=True)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=seconds_max, env=environment, check=True)
     except subprocess.TimeoutExpired:
         raise RunError(f"{name} did not finish within {seconds_max} s") from None
     except OSError as error:

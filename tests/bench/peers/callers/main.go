@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -55,6 +56,7 @@ func main() {
 	seconds := flag.Int("seconds", 2, "how long to measure")
 	arrivals := flag.Int("arrivals", 100, "latency: the mean number of timed acquires per second")
 	leaderPid := flag.Int("leader-pid", 0, "also measure the CPU time of this process, and that of the callers")
+	keysFile := flag.String("keys", "", "lockstead: a file with an API key or a JWT on each line. The clients take them in turn")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: callers [options] etcd|zookeeper|redis|lockstead acquire|renew|latency LEADER_HOST:PORT")
 		flag.PrintDefaults()
@@ -65,6 +67,10 @@ func main() {
 	if !isKnown || flag.NArg() != 3 || min(*callers, *seconds, *arrivals) < 1 {
 		flag.Usage()
 		os.Exit(2)
+	}
+	if *keysFile != "" {
+		locksteadKeys = strings.Fields(string(must(os.ReadFile(*keysFile))))
+		expect(len(locksteadKeys) > 0, "the file of -keys is empty")
 	}
 	common := sync.OnceValue(func() client { return system(flag.Arg(2), shared) })
 	connect := common

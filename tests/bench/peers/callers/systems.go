@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/go-zookeeper/zk"
 	"github.com/gomodule/redigo/redis"
@@ -82,8 +83,18 @@ func newRedis(address string, form sharing) client {
 	}
 }
 
+var (
+	locksteadKeys    []string
+	locksteadClients atomic.Int64
+)
+
 func newLockstead(address string, _ sharing) client {
-	c := must(lockstead.New(address))
+	var options []lockstead.Option
+	if len(locksteadKeys) > 0 {
+		number := int(locksteadClients.Add(1))
+		options = append(options, lockstead.Key(locksteadKeys[number%len(locksteadKeys)]))
+	}
+	c := must(lockstead.New(address, options...))
 	must(c.GetState(ctx, "greeting")) // Until the client knows its cluster, each caller opens a connection to ask.
 	return client{
 		acquire: func(name string) func() {
