@@ -137,6 +137,10 @@ error_codes! {
     JobStarted = "job_started", 409;
     /// There is a key of this name, or one that has or had this secret.
     KeyExists = "key_exists", 409;
+    /// The key doesn't have the `revision` that you sent. Nothing was changed. List the keys, and decide again.
+    KeyChanged = "key_changed", 409;
+    /// The key is for JWTs, and can't get a secret.
+    KeyWithoutSecret = "key_without_secret", 409;
     /// Too few healthy voters would be left. Nothing was changed.
     WouldLoseQuorum = "would_lose_quorum", 409;
     /// The node lacks entries of the log, or doesn't answer. Nothing was changed.
@@ -402,6 +406,12 @@ impl ErrorBody {
                 let message =
                     "the old key of this name still holds locks: wait until they have ended, or choose another name";
                 Self::new(ErrorCode::KeyExists, message)
+            }
+            KeyRefusal::OtherRevision(revision) => {
+                let message = format!(
+                    "the key was changed meanwhile, and has revision {revision}: check its rights, then try again"
+                );
+                Self::new(ErrorCode::KeyChanged, message)
             }
             KeyRefusal::TooMany => {
                 let limit = KEYS_MAX as u64;

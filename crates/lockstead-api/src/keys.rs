@@ -37,7 +37,7 @@ pub struct NewKeyBody {
     #[schemars(length(min = 1, max = 64))]
     pub key: String,
     /// The SHA-256 of the key's secret, in 64 hex digits. The secret has to be random: `lsk_` and at least 32 random
-    /// bytes.
+    /// bytes. For a key without a secret, which JWTs stand for, send 32 zeros followed by 32 random hex digits.
     #[schemars(length(min = 64, max = 64))]
     pub sha256: String,
     /// The key's permissions: up to 16 scopes such as `acquire:jobs/*`, `read:jobs/nightly` or `admin:*`, at most 1,100
@@ -72,6 +72,50 @@ pub struct RotateKeyBody {
     pub overlap_ms: Option<u64>,
 }
 
+/// Gives a key other rights. A right that is left out stays as it is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetKeyBody {
+    /// The key's name.
+    #[schemars(length(min = 1, max = 64))]
+    pub key: String,
+    /// The key's `revision` in the list of keys. So a request that arrives late can't undo a later change.
+    #[schemars(range(min = 1))]
+    pub revision: u64,
+    /// The scopes that replace all of the key's scopes, within the same limits as for a new key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 16))]
+    pub allow: Option<Vec<String>>,
+    /// The key's new limit. If it is below what the key holds, the holders keep their locks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub locks_max: Option<u64>,
+    /// Removes the key's limit. It can't be combined with `locks_max`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub no_locks_max: Option<bool>,
+}
+
+/// A [`SetKeyBody`] that was checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetKey {
+    /// The key's name.
+    pub name: KeyName,
+    revision: u64,
+    scopes: Option<Vec<Scope>>,
+    locks_max: Option<u64>,
+    no_locks_max: bool,
+}
+
+impl SetKey {
+    /// The whole change. The rights that were left out are those of `key`.
+    #[must_use]
+    pub fn change_of(self, key: &Key) -> KeyChange {
+        let scopes = self.scopes.unwrap_or_else(|| key.scopes.clone());
+        let locks_max = self.locks_max.or(key.locks_max).filter(|_| !self.no_locks_max);
+        KeyChange::new(self.name, KeyAction::Set { revision: self.revision, scopes, locks_max })
+    }
+}
+
 /// Revokes a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -86,10 +130,7 @@ impl TryFrom<NewKeyBody> for KeyChange {
     type Error = &'static str;
 
     fn try_from(body: NewKeyBody) -> Result<Self, &'static str> {
-        let scopes: Result<Vec<_>, _> = body.allow.iter().map(|scope| Scope::parse(scope)).collect();
-        let bytes: usize = body.allow.iter().map(String::len).sum();
-        let fits = |scopes: &Vec<_>| (1..=SCOPES_MAX).contains(&scopes.len()) && bytes <= SCOPES_BYTES_MAX;
-        let scopes = scopes.ok().filter(fits).ok_or("allow")?;
+        let scopes = scopes(&body.allow)?;
         let expires_in_ms = body.expires_in_ms;
         if expires_in_ms.is_some_and(|ms| !(1..=KEY_MS_MAX).contains(&ms)) {
             return Err("expires_in_ms");
@@ -109,7 +150,7 @@ impl TryFrom<RotateKeyBody> for KeyChange {
 
     fn try_from(body: RotateKeyBody) -> Result<Self, &'static str> {
         let overlap_ms = Some(body.overlap_ms.unwrap_or(0)).filter(|ms| *ms <= KEY_MS_MAX).ok_or("overlap_ms")?;
-        let hash = parse_hash(&body.sha256).ok_or("sha256")?;
+        let hash = parse_hash(&body.sha256).filter(|hash| hash.is_of_a_secret()).ok_or("sha256")?;
         Ok(Self::new(name(&body.key)?, KeyAction::Rotate { hash, overlap_ms }))
     }
 }
@@ -121,6 +162,37 @@ impl TryFrom<RevokeKeyBody> for KeyChange {
     fn try_from(body: RevokeKeyBody) -> Result<Self, &'static str> {
         Ok(Self::new(name(&body.key)?, KeyAction::Revoke))
     }
+}
+
+impl TryFrom<SetKeyBody> for SetKey {
+    /// The name of the field that is wrong, or the rule that is broken.
+    type Error = &'static str;
+
+    fn try_from(body: SetKeyBody) -> Result<Self, &'static str> {
+        let SetKeyBody { key, revision, allow, locks_max, no_locks_max } = body;
+        let no_locks_max = no_locks_max == Some(true);
+        if revision == 0 {
+            return Err("revision");
+        }
+        if locks_max == Some(0) {
+            return Err("locks_max");
+        }
+        if locks_max.is_some() && no_locks_max {
+            return Err("no_locks_max with locks_max");
+        }
+        if allow.as_ref().is_some_and(Vec::is_empty) {
+            return Err("no scopes");
+        }
+        let scopes = allow.as_deref().map(scopes).transpose()?;
+        Ok(Self { name: name(&key)?, revision, scopes, locks_max, no_locks_max })
+    }
+}
+
+fn scopes(allow: &[String]) -> Result<Vec<Scope>, &'static str> {
+    let scopes: Result<Vec<_>, _> = allow.iter().map(|scope| Scope::parse(scope)).collect();
+    let bytes: usize = allow.iter().map(String::len).sum();
+    let fits = |scopes: &Vec<_>| (1..=SCOPES_MAX).contains(&scopes.len()) && bytes <= SCOPES_BYTES_MAX;
+    scopes.ok().filter(fits).ok_or("allow")
 }
 
 fn name(text: &str) -> Result<KeyName, &'static str> {
@@ -185,6 +257,13 @@ impl CallerAnswer {
 pub struct KeyBody {
     /// The key's name.
     pub key: String,
+    /// Rises with each change of the key. A change of its rights has to name it.
+    // Nodes before 0.8.0 send neither this field nor the next.
+    #[serde(default)]
+    pub revision: u64,
+    /// Whether the key has no secret. Then programs use it by signing in with a JWT.
+    #[serde(default)]
+    pub no_secret: bool,
     /// The key's permissions.
     pub allow: Vec<String>,
     /// When the key was created, or got its newest secret: RFC 3339, UTC.
@@ -203,6 +282,8 @@ impl KeysAnswer {
     pub fn new(keys: &Keys, now: WallTime) -> Self {
         let show = |key: &Key| KeyBody {
             key: key.name.as_str().to_owned(),
+            revision: key.revision,
+            no_secret: key.hash_for_jwts().is_some(),
             allow: key.scopes.iter().map(ToString::to_string).collect(),
             changed_at: rfc3339(key.changed_at),
             expires_at: key.expires_at.map(rfc3339),

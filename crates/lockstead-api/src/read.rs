@@ -74,7 +74,7 @@ fn missing(field: &str, ttl_ms_max: u64) -> ErrorBody {
 
 /// The error of a rule that depends on more than one field; `None` if `fault` names a field.
 fn broken_rule(fault: &str) -> Option<ErrorBody> {
-    if let Some((field @ ("any_of" | "sequence"), other)) = fault.split_once(" with ") {
+    if let Some((field @ ("any_of" | "sequence" | "no_locks_max"), other)) = fault.split_once(" with ") {
         return Some(ErrorBody::field(ErrorCode::InvalidField, field, format!("given without {other}")));
     }
     if let Some(field) = fault.strip_prefix("bytes of ") {
@@ -114,6 +114,10 @@ fn broken_rule(fault: &str) -> Option<ErrorBody> {
         }
         "several changes of steps" => {
             ErrorBody::new(ErrorCode::InvalidField, "give at most one of begin, renew, end and release")
+        }
+        "no scopes" => {
+            let allowed = "at least one scope. To take all scopes away, use `lockstead key revoke`";
+            ErrorBody::field(ErrorCode::InvalidField, "allow", allowed)
         }
         "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
         _ => return None,
@@ -176,7 +180,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "sequence" | "use_number" => (ErrorCode::InvalidField, format!("an integer from 0 to {}", FENCE_MAX.0)),
         "for_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {PAUSE_MS_MAX} (milliseconds)")),
         "reason" => (ErrorCode::InvalidField, BreakReason::ALLOWED.to_owned()),
-        "holder_is_dead" | "done" | "unless_done" | "continued" | "new_use" => {
+        "holder_is_dead" | "done" | "unless_done" | "continued" | "new_use" | "no_locks_max" => {
             (ErrorCode::InvalidField, "true or false".to_owned())
         }
         "key" => {
@@ -191,7 +195,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "sha256" => (ErrorCode::InvalidField, "the SHA-256 of the key's secret, 64 hex digits".to_owned()),
         "expires_in_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {KEY_MS_MAX} (milliseconds)")),
         "overlap_ms" => (ErrorCode::InvalidField, up_to(KEY_MS_MAX)),
-        "locks_max" => (ErrorCode::InvalidField, "an integer from 1".to_owned()),
+        "locks_max" | "revision" => (ErrorCode::InvalidField, "an integer from 1".to_owned()),
         "id" | "to" => (ErrorCode::InvalidField, format!("an integer from 1 to {NODE_ID_MAX}")),
         "peer" | "api" => (ErrorCode::InvalidField, ADDRESS.to_owned()),
         "force" => (ErrorCode::InvalidField, "the id of the cluster, 32 hex digits".to_owned()),

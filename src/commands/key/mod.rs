@@ -1,12 +1,14 @@
 //! `lockstead key`: API keys and their scopes.
 
 mod apply;
+mod set;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use lockstead_client::NewKey;
-use lockstead_client::api::KeyBody;
+use lockstead_client::api::{ErrorCode, KeyBody};
+use lockstead_client::{CallError, Client, NewKey};
 
 use crate::options::{ApiArgs, Nodes, client, duration};
 use crate::output::{
@@ -26,8 +28,10 @@ const EXPIRES_SOON: Duration = Duration::from_hours(14 * 24);
 pub(crate) enum KeyCommand {
     /// Create an API key for a program, and print it. It is shown only once.
     New(NewKeyArgs),
-    /// Create or rotate an API key, reading its secret from a file. Repeating the command changes nothing.
+    /// Create or update an API key, reading its secret from a file. Repeating the command changes nothing.
     Apply(apply::ApplyKeyArgs),
+    /// Change what an API key allows, or its lock limit. It keeps its secret and its locks.
+    Set(set::SetKeyArgs),
     /// List the API keys.
     List(KeyListArgs),
     /// Replace the secret of an API key, and print the new one.
@@ -53,7 +57,8 @@ pub(crate) struct NewKeyArgs {
     #[arg(long, value_name = "N")]
     locks_max: Option<u64>,
     /// Create a key without a secret, for programs that sign in with a JWT. Name it ISSUER.VALUE, after an entry of the
-    /// nodes' --issuers-file and the value of its claim. Nothing is printed on stdout.
+    /// nodes' --issuers-file and the value of its claim. Nothing is printed on stdout. Without --expires, the command
+    /// may be repeated.
     #[arg(long)]
     no_secret: bool,
     #[command(flatten)]
@@ -91,15 +96,16 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
             KeyCommand::New(NewKeyArgs { name, allow, expires, locks_max, no_secret, nodes }) => {
                 let new = NewKey { name, allow, expires_in: expires, locks_max };
                 if no_secret {
-                    until_signal(client(&nodes)?.new_key_without_secret(&new)).await?;
+                    until_signal(new_without_secret(&client(&nodes)?, &new)).await?;
                     say(&format!("key {} has no secret: programs sign in with a JWT that names it", new.name));
                 } else {
                     let text = until_signal(client(&nodes)?.new_key(&new)).await?;
                     print_secret(text.as_str().as_bytes()).await?;
                 }
-                warn_of_mistakes(&new, &nodes);
+                warn_of_mistakes(&new.allow, &nodes);
             }
             KeyCommand::Apply(args) => apply::run(args).await?,
+            KeyCommand::Set(args) => set::run(args).await?,
             KeyCommand::Rotate(RotateKeyArgs { name, overlap, nodes }) => {
                 let text = until_signal(client(&nodes)?.rotate_key(&name, overlap)).await?;
                 print_secret(text.as_str().as_bytes()).await?;
@@ -123,8 +129,40 @@ pub(crate) fn run(command: KeyCommand) -> Result<Exit, Failure> {
     })
 }
 
-fn warn_of_mistakes(new: &NewKey, nodes: &Nodes) {
-    for warning in new.allow.iter().filter_map(|scope| scope_warning(scope)) {
+/// Succeeds also if the very same key exists. There is no secret that an earlier run could have lost.
+async fn new_without_secret(client: &Client, new: &NewKey) -> Result<(), Failure> {
+    let refusal = match client.new_key_without_secret(new).await {
+        Err(error) if has_code(&error, ErrorCode::KeyExists) => error,
+        made => return Ok(made?),
+    };
+    let Some(known) = find(client, &new.name).await?.filter(|known| known.no_secret) else {
+        return Err(refusal.into());
+    };
+    let advice = if known.expires_at.is_some() || new.expires_in.is_some() {
+        "Its expiry can't be changed: see `lockstead key list`"
+    } else if !has_rights_of(&known, new) {
+        "It has other rights: change them with `lockstead key set`"
+    } else {
+        return Ok(());
+    };
+    Err(Failure::usage(format!("key {} exists. {advice}", new.name)))
+}
+
+/// The key of this name, unless it was revoked.
+async fn find(client: &Client, name: &str) -> Result<Option<KeyBody>, CallError> {
+    Ok(client.keys().await?.outcome.keys.into_iter().find(|key| key.key == name))
+}
+
+fn has_code(error: &CallError, code: ErrorCode) -> bool {
+    matches!(error, CallError::BadRequest(refusal) if refusal.code() == code)
+}
+
+fn has_rights_of(known: &KeyBody, new: &NewKey) -> bool {
+    known.allow.iter().collect::<BTreeSet<_>>() == new.allow.iter().collect() && known.locks_max == new.locks_max
+}
+
+fn warn_of_mistakes(allow: &[String], nodes: &Nodes) {
+    for warning in allow.iter().filter_map(|scope| scope_warning(scope)) {
         say(&warning);
     }
     if !nodes.endpoints[0].is_tls() {
@@ -162,7 +200,9 @@ fn list(keys: &[KeyBody]) -> String {
     let second = |moment: &str| moment.chars().take(19).chain(['Z']).collect::<String>();
     let row = |key: &KeyBody| {
         let expires = key.expires_at.as_deref().map_or_else(|| "never".to_owned(), date);
-        let old_until = key.old_until.as_deref().map_or_else(|| "-".to_owned(), second);
+        // Scripts count the columns, so a key's kind gets none of its own.
+        let no_old_secret = if key.no_secret { "no-secret" } else { "-" };
+        let old_until = key.old_until.as_deref().map_or_else(|| no_old_secret.to_owned(), second);
         let locks_max = key.locks_max.map_or_else(|| "-".to_owned(), |max| max.to_string());
         [key.key.clone(), date(&key.changed_at), old_until, expires, locks_max, escaped(&key.allow.join(", "))]
     };
@@ -174,6 +214,7 @@ fn list(keys: &[KeyBody]) -> String {
 fn for_a_terminal(screen: Screen, keys: &[KeyBody]) -> String {
     let columns = [
         Column::essential("key"),
+        Column::optional("kind", 5),
         Column::essential("expires"),
         Column::optional("allows", 4).shortened_to(36),
         Column::optional("changed", 2),
@@ -190,6 +231,7 @@ fn for_a_terminal(screen: Screen, keys: &[KeyBody]) -> String {
     let rows = keys.into_iter().map(|((tone, expires), key)| {
         [
             Cell::name(&key.key),
+            if key.no_secret { "no secret".to_owned() } else { String::new() }.into(),
             Cell::new(tone, expires),
             escaped(&key.allow.join(", ")).into(),
             ago(&key.changed_at).into(),

@@ -1,11 +1,12 @@
-//! `lockstead key apply`, and the lists that a key sees.
+//! The `lockstead key` commands, and the lists that a key sees.
 
 use std::fs;
 
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::cli::run::{Ran, lockstead, run_with};
-use crate::harness::cluster::Setup;
+use crate::cli::run::{Ran, lockstead, run, run_with};
+use crate::harness::cluster::{Cluster, Setup};
 
 const FIRST: &str = "lsk_0123456789abcdef0123456789abcdef";
 const SECOND: &str = "lsk_fedcba9876543210fedcba9876543210";
@@ -46,8 +47,6 @@ fn a_key_from_a_file_is_made_kept_and_rotated_and_an_old_secret_never_returns() 
     assert_eq!(as_admin(&["key", "list", "--json"]).must_exit(0).stdout, listed);
     assert!(works(FIRST) && !works(SECOND));
 
-    assert!(apply(SECOND, &["--allow", "admin:*"]).must_exit(2).stderr.contains("allows acquire:app/*"));
-    assert!(!works(SECOND));
     assert!(apply(SECOND, &allow).must_exit(0).stderr.contains("that one works for 1day more"));
     assert!(works(FIRST) && works(SECOND));
     assert!(apply(FIRST, &allow).must_exit(2).stderr.contains("Make a new secret"));
@@ -55,6 +54,91 @@ fn a_key_from_a_file_is_made_kept_and_rotated_and_an_old_secret_never_returns() 
     as_admin(&["key", "revoke", "app"]).must_exit(0);
     assert!(apply(SECOND, &allow).must_exit(2).stderr.contains("has or had this secret"));
     assert!(!works(SECOND));
+}
+
+/// Runs `lockstead key` with the words of this line.
+fn key(cluster: &Cluster, line: &str) -> Ran {
+    run(&cluster.apis(), &["key"].into_iter().chain(line.split(' ')).collect::<Vec<_>>())
+}
+
+/// The scopes and the limit of the first key.
+fn rights(cluster: &Cluster) -> Value {
+    let list: Value = serde_json::from_str(&key(cluster, "list --json").must_exit(0).stdout).unwrap();
+    json!([list["keys"][0]["allow"], list["keys"][0]["locks_max"]])
+}
+
+#[test]
+fn set_replaces_what_is_given_and_names_the_scopes_that_it_removed() {
+    let cluster = Cluster::start(1);
+    key(&cluster, "new app --allow read:a --allow read:b --locks-max 2").must_exit(0);
+    let set = key(&cluster, "set app --allow read:b --allow read:c").must_exit(0);
+    assert!(set.stdout.is_empty() && set.stderr.contains("removed read:a. "), "{set:?}");
+    assert_eq!(rights(&cluster), json!([["read:b", "read:c"], 2]));
+    assert!(!key(&cluster, "set app --allow read:b --allow read:c").must_exit(0).stderr.contains("removed"));
+    key(&cluster, "set app --locks-max 7").must_exit(0);
+    assert_eq!(rights(&cluster), json!([["read:b", "read:c"], 7]));
+    key(&cluster, "set app --no-locks-max").must_exit(0);
+
+    for (line, advice) in [
+        ("set app", "lockstead key revoke"),
+        ("set app --allow=", "lockstead key revoke"),
+        ("set app --allow b", "--allow must be"),
+        ("set app --locks-max 0", "--locks-max must be"),
+        ("set app --locks-max 1 --no-locks-max", "--no-locks-max"),
+        ("set other --allow read:a", "there is no key"),
+    ] {
+        let refused = key(&cluster, line).must_exit(2);
+        assert!(refused.stderr.contains(advice), "{line}: {refused:?}");
+    }
+    assert_eq!(rights(&cluster), json!([["read:b", "read:c"], null]));
+    key(&cluster, "revoke app").must_exit(0);
+    assert!(key(&cluster, "set app --allow read:a").must_exit(2).stderr.contains("revoked"));
+}
+
+#[test]
+fn apply_sets_the_rights_only_with_a_secret_that_the_key_accepts() {
+    let (cluster, home) = (Cluster::start(1), TempDir::new().unwrap());
+    let file = home.path().join("secret");
+    let apply = |secret: &str, words: &str| {
+        fs::write(&file, secret).unwrap();
+        key(&cluster, &format!("apply {words} --secret-file {}", file.display()))
+    };
+    apply(FIRST, "app --allow admin:* --locks-max 2").must_exit(0);
+    assert!(apply(FIRST, "app --allow read:a --locks-max 3").must_exit(0).stderr.contains("removed admin:*"));
+    assert_eq!(rights(&cluster), json!([["read:a"], 3]));
+    apply(SECOND, "app --allow read:b").must_exit(0);
+    assert!(apply(FIRST, "app --allow admin:*").must_exit(2).stderr.contains("Make a new secret"));
+    assert_eq!(rights(&cluster), json!([["read:b"], null]));
+
+    let expiring = key(&cluster, "new expiring --allow read:a --expires 1h").must_exit(0);
+    assert!(apply(expiring.only_line(), "expiring --allow read:b").must_exit(2).stderr.contains("expires"));
+}
+
+#[test]
+fn a_key_without_a_secret_may_be_made_twice_and_never_gets_a_secret() {
+    let (cluster, home) = (Cluster::start(1), TempDir::new().unwrap());
+    let new = "new pods.shop --no-secret --allow read:a";
+    for _ in 0..2 {
+        assert_eq!(key(&cluster, new).must_exit(0).stdout, "");
+    }
+    assert!(key(&cluster, &format!("{new} --locks-max 1")).must_exit(2).stderr.contains("lockstead key set"));
+    assert!(key(&cluster, &format!("{new} --expires 1h")).must_exit(2).stderr.contains("expiry"));
+    key(&cluster, "new worker --allow read:a").must_exit(0);
+    key(&cluster, "new worker --allow read:a --no-secret").must_exit(2);
+
+    let file = home.path().join("secret");
+    fs::write(&file, FIRST).unwrap();
+    for line in ["rotate pods.shop", &format!("apply pods.shop --allow read:b --secret-file {}", file.display())] {
+        let refused = key(&cluster, line).must_exit(2);
+        assert!(refused.stdout.is_empty() && refused.stderr.contains("has no secret"), "{refused:?}");
+    }
+    assert_eq!(rights(&cluster), json!([["read:a"], null]));
+    key(&cluster, "set pods.shop --allow read:b").must_exit(0);
+    let list = key(&cluster, "list").must_exit(0).stdout;
+    assert_eq!(list.lines().map(|line| line.contains("no-secret")).collect::<Vec<_>>(), [false, true, false], "{list}");
+
+    key(&cluster, "revoke pods.shop").must_exit(0);
+    key(&cluster, new).must_exit(0);
 }
 
 #[test]

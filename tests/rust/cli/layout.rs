@@ -128,6 +128,8 @@ fn the_commands_of_an_operator_fit() {
     for line in [
         "whoami",
         "key new some-service --allow 'acquire:some-service/locks/*' --allow 'read:another-service/*' --expires 1d",
+        "key new gitlab.4711 --no-secret --allow 'acquire:deploy/shop'",
+        "key set some-service --allow 'acquire:some-service/locks/*' --locks-max 10",
         "key list",
         "key rotate some-service",
         "key revoke some-service",

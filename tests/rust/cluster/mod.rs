@@ -26,6 +26,7 @@ mod insight;
 mod job_room;
 mod job_settings;
 mod jobs;
+mod key_rights;
 mod late_releases;
 mod limits;
 mod lists;

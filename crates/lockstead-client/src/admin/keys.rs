@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use lockstead_api::{
     CallerAnswer, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH, ROTATE_KEY_PATH,
-    RevokeKeyBody, RotateKeyBody, Secret, WHOAMI_PATH, key_hash, key_hash_hex,
+    RevokeKeyBody, RotateKeyBody, SET_KEY_PATH, Secret, SetKeyBody, WHOAMI_PATH, key_hash, key_hash_hex,
 };
+use lockstead_core::KeyHash;
 
 use crate::calls::client::Client;
 use crate::host::random;
@@ -41,22 +42,22 @@ impl Client {
     /// # Errors
     /// [`CallError`]. If the outcome is unknown, do it again.
     pub async fn new_key_with(&self, new: &NewKey, secret: &Secret) -> Result<(), CallError> {
-        self.post_new_key(new, key_hash_hex(key_hash(secret.as_str()))).await
+        self.post_new_key(new, key_hash(secret.as_str())).await
     }
 
     /// Makes a key that has no secret. A program acts as this key by sending a JWT that names it.
     ///
     /// # Errors
-    /// [`CallError`]. If the outcome is unknown, do it again.
+    /// [`CallError`]. If the outcome is unknown, do it again. If that gets `key_exists`, see [`Self::keys`].
     pub async fn new_key_without_secret(&self, new: &NewKey) -> Result<(), CallError> {
-        let unique = random::request_id().map_err(CallError::NoRandomness)?;
-        self.post_new_key(new, format!("{unique:0>64}")).await
+        let unique = random::bits().map_err(CallError::NoRandomness)?;
+        self.post_new_key(new, KeyHash::of_no_secret(unique)).await
     }
 
-    async fn post_new_key(&self, new: &NewKey, sha256: String) -> Result<(), CallError> {
+    async fn post_new_key(&self, new: &NewKey, hash: KeyHash) -> Result<(), CallError> {
         let body = NewKeyBody {
             key: new.name.clone(),
-            sha256,
+            sha256: key_hash_hex(hash),
             allow: new.allow.clone(),
             expires_in_ms: new.expires_in.map(unsigned_ms),
             locks_max: new.locks_max,
@@ -81,6 +82,14 @@ impl Client {
         let sha256 = key_hash_hex(key_hash(secret.as_str()));
         let body = RotateKeyBody { key: name.to_owned(), sha256, overlap_ms: Some(unsigned_ms(overlap)) };
         self.post_to::<KeyAnswer>(ROTATE_KEY_PATH, &body).await.map(drop)
+    }
+
+    /// Gives a key other rights. It keeps its secret and its locks. Take the `revision` from [`Self::keys`].
+    ///
+    /// # Errors
+    /// [`CallError`], with `key_changed` if the key has another revision. If the outcome is unknown, do it again.
+    pub async fn set_key(&self, rights: &SetKeyBody) -> Result<(), CallError> {
+        self.post_to::<KeyAnswer>(SET_KEY_PATH, rights).await.map(drop)
     }
 
     /// Revokes a key: afterwards no lock is taken or renewed with it.

@@ -20,9 +20,14 @@ pub(crate) fn key() -> Result<Secret, String> {
     Ok(KEY_PREFIX.chars().chain(digits).collect::<String>().into())
 }
 
-/// 128 random bits as 32 hex digits.
-pub(crate) fn request_id() -> Result<String, String> {
+/// 128 random bits.
+pub(crate) fn bits() -> Result<[u8; 16], String> {
     let mut bytes = [0; 16];
     getrandom::fill(&mut bytes).map_err(|error| error.to_string())?;
-    Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
+    Ok(bytes)
+}
+
+/// 128 random bits as 32 hex digits.
+pub(crate) fn request_id() -> Result<String, String> {
+    Ok(format!("{:032x}", u128::from_be_bytes(bits()?)))
 }

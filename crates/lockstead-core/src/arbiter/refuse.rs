@@ -194,7 +194,9 @@ impl RoundBuilder<'_> {
             () if view.last_fence().0 + fences > FENCE_MAX.0 => (Limited::Fences, FENCE_MAX.0, view.last_fence().0),
             () if view.places() + places > limits.locks_max => (Limited::Locks, limits.locks_max, view.places()),
             () if view.live_bytes() + bytes > limits.bytes_max => (Limited::Bytes, limits.bytes_max, view.live_bytes()),
-            () if of_key + places > of_key_max => (Limited::LocksOfKey, of_key_max, of_key),
+            // A key's limit may have been lowered below what it holds. A Redis lock must still get a new value then,
+            // because `ShedLock` renews that way.
+            () if places > 0 && of_key + places > of_key_max => (Limited::LocksOfKey, of_key_max, of_key),
             () => return Ok(()),
         };
         Err(Outcome::LimitExceeded { what, limit, current })

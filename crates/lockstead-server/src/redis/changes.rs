@@ -25,6 +25,10 @@ impl Changes {
         Self::from_now(node, Cursor::new(Watched::Name(name), true))
     }
 
+    pub(super) fn watched(&self) -> &Watched {
+        self.0.watched()
+    }
+
     /// The next changes. `None` if the node has forgotten some.
     pub(super) fn read(&mut self, node: &impl Locks) -> Option<Vec<Seen>> {
         node.with_feed(|_, feed| feed.read(&mut self.0, READ_BYTES_MAX)).ok().flatten()

@@ -88,7 +88,7 @@ impl Subscriptions {
     }
 
     /// Waits for changes, and returns their messages, which may be none. It is safe to cancel. `None` if changes were
-    /// missed, or the API key of their subscription is no longer in force: then the connection has to close, as in Redis.
+    /// missed, or the API key of their subscription may no longer read them: then the connection has to close, as in Redis.
     pub(super) async fn messages<N: Locks>(
         &mut self,
         (node, gate): (&N, &Gate<N>),
@@ -112,7 +112,9 @@ impl Subscriptions {
         self.0[ready..].rotate_left(1);
         let subscription = self.0.last_mut()?;
         let messages = subscription.messages(node)?;
-        gate.check_in_force(&subscription.by).ok()?;
+        for changes in &subscription.changes {
+            gate.check_locally(&subscription.by, Verb::Read, target_of(changes.watched())).ok()?;
+        }
         turn.spend(messages.iter().map(Reply::bytes).sum::<usize>() as u64);
         Some(messages)
     }
@@ -143,11 +145,7 @@ fn channel(name: &[u8], is_pattern: bool) -> Option<Channel<'_>> {
 fn follow<N: Locks>((node, gate): (&N, &Gate<N>), by: &Caller, locks: Vec<Watched>) -> Result<Vec<Changes>, Failure> {
     let (mut changes, mut denied) = (Vec::new(), None);
     for watched in locks {
-        let target = match &watched {
-            Watched::Name(name) => Target::Lock(name.as_str()),
-            Watched::Prefix(prefix) => Target::Prefix(prefix),
-        };
-        match gate.check_locally(by, Verb::Read, target) {
+        match gate.check_locally(by, Verb::Read, target_of(&watched)) {
             Ok(()) => changes.push(Changes::from_now(node, Cursor::new(watched, false))?),
             Err(refused) => drop(denied.get_or_insert(refused)),
         }
@@ -155,6 +153,13 @@ fn follow<N: Locks>((node, gate): (&N, &Gate<N>), by: &Caller, locks: Vec<Watche
     match denied {
         Some(refused) if changes.is_empty() => Err(Failure::of_api(refused)),
         _ => Ok(changes),
+    }
+}
+
+fn target_of(watched: &Watched) -> Target<'_> {
+    match watched {
+        Watched::Name(name) => Target::Lock(name.as_str()),
+        Watched::Prefix(prefix) => Target::Prefix(prefix),
     }
 }
 

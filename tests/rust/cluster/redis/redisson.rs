@@ -202,3 +202,32 @@ fn the_scope_of_a_lock_covers_its_channel_and_its_latch() {
     door.run(&["exec", "app/b", "--", "true"]);
     assert_eq!(changed.reply(), "", "a subscription ends with the key that allowed it");
 }
+
+#[test]
+fn open_connections_lose_the_locks_and_the_channels_of_a_removed_scope() {
+    let home = tempfile::tempdir().unwrap();
+    let setup = Setup::of(1).with_tls(home.path()).with_args(&LISTEN);
+    let certs = setup.certs().clone();
+    let mut cluster = setup.start();
+    let door = Door { certs: certs.clone(), address: cluster.node(1).api_address };
+    let key = door.run(&["key", "new", "app", "--allow", "acquire:old/*", "--allow", "acquire:kept/*"]);
+    let [mut redis, mut old, mut kept] = [(); 3].map(|()| Redis::over_tls(&mut cluster, &certs));
+    for (waiter, name) in [(&mut old, "old/b"), (&mut kept, "kept/b")] {
+        waiter.check(&format!("AUTH {key} => +OK\nSUBSCRIBE redisson_lock__channel:{{{name}}} => [subscribe…"));
+    }
+    redis.check(&format!("AUTH {key} => +OK\nSET old/a 1 NX EX 600 => +OK\nSET kept/a 1 NX EX 600 => +OK"));
+
+    door.run(&["key", "set", "app", "--allow", "acquire:kept/*", "--locks-max", "1"]);
+    redis.check(
+        "GET old/a => -NOPERM…
+         EXPIRE old/a 700 => -NOPERM…
+         DEL old/a => -NOPERM…
+         EXPIRE kept/a 700 => :1
+         SET kept/a 2 XX EX 600 => +OK",
+    );
+    for name in ["old/b", "kept/b"] {
+        door.run(&["exec", name, "--", "true"]);
+    }
+    assert_eq!(old.reply(), "", "the connection is closed");
+    assert_eq!(kept.reply(), "[message redisson_lock__channel:{kept/b} 0]");
+}

@@ -23,6 +23,7 @@ mod script_figures;
 mod script_holds;
 mod script_in_flight;
 mod script_jobs;
+mod script_key_rights;
 mod script_keys;
 mod script_long_waits;
 mod script_notes;
@@ -197,6 +198,11 @@ fn key_action(words: &[&str]) -> KeyAction {
         },
         "rotate" => KeyAction::Rotate { hash: key_hash(words[1]), overlap_ms: number(words, "overlap", 0) },
         "revoke" => KeyAction::Revoke,
+        "set" => KeyAction::Set {
+            revision: words[1].parse().unwrap(),
+            scopes: words[2].split(',').map(|scope| Scope::parse(scope).unwrap()).collect(),
+            locks_max: option(words, "locks").map(|max| max.parse().unwrap()),
+        },
         other => panic!("unknown change {other}"),
     }
 }

@@ -386,6 +386,17 @@ fn changes_of_notes_and_their_outcomes_lie_in_these_bytes() {
 }
 
 #[test]
+fn a_change_of_rights_and_its_refusal_lie_in_these_bytes_and_need_level_six() {
+    use lockstead_core::{KeyRefusal, Scope};
+    let call =
+        |action| PeerCall::decide(Caller::Trusted, Op::Key(KeyChange::new(KeyName::parse("me").unwrap(), action)));
+    let set = call(KeyAction::Set { revision: 7, scopes: vec![Scope::parse("read:a").unwrap()], locks_max: Some(9) });
+    check_equal(&set, "0d 00 06 026d65 07 6b657973006d65 03 07 01 06726561643a61 0109 00");
+    check_equal(&decided(Outcome::KeyRefused(KeyRefusal::OtherRevision(8))), "0e 0d 04 08 05");
+    assert_eq!([set.level(), call(KeyAction::Revoke).level()], [Level::SIX, Level::FLOOR]);
+}
+
+#[test]
 fn steps_and_their_outcomes_lie_in_these_bytes_and_need_level_six() {
     use lockstead_core::{KeyName, Level, OwnerName, StepChange, StepId, StepReport};
     let (id, id_bytes) = (StepId(Token([0xab; 16])), "ab".repeat(16));

@@ -6,12 +6,18 @@
 //! 2. A secret belongs to one key. Once it has ended it never works again, as long as it is among the last [`SECRETS_MAX`]
 //!    of its key: a late copy of a change brings it back no more.
 //! 3. Wherever a key is judged, it is judged here.
+//! 4. A rotation neither gives a secret to a key that has none, nor takes the secret of one away.
+
+mod change;
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::change::{KeyAction, KeyChange, KeyRefusal};
 use crate::base::name::{KeyName, LockKey, LockName, NAME_BYTES_MAX, NameError};
 use crate::base::units::WallTime;
 use crate::base::watched::Watched;
@@ -229,7 +235,7 @@ pub struct Key {
     pub secrets: Vec<KeySecret>,
     /// What it allows: nothing if it is revoked.
     pub scopes: Vec<Scope>,
-    /// When it was made or changed last.
+    /// When it was made, rotated or revoked. A change of its rights doesn't count, so this tells the age of its secret.
     pub changed_at: WallTime,
     /// From then on it is refused.
     pub expires_at: Option<WallTime>,
@@ -368,241 +374,5 @@ impl From<Vec<Key>> for Keys {
 impl From<Keys> for Vec<Key> {
     fn from(keys: Keys) -> Self {
         keys.by_name.into_values().collect()
-    }
-}
-
-/// A change of a key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyChange {
-    /// Which key.
-    pub name: KeyName,
-    /// A made-up lock. Nothing reads it, but the frames of 0.5 to 0.7 have this field.
-    pub lock: LockKey,
-    /// What becomes of it.
-    pub action: KeyAction,
-}
-
-/// What becomes of a key. Each may be repeated.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum KeyAction {
-    /// It is new.
-    New {
-        /// Of its secret.
-        hash: KeyHash,
-        /// What it allows.
-        scopes: Vec<Scope>,
-        /// For how long, in milliseconds.
-        expires_in_ms: Option<u64>,
-        /// The most locks that may be held with it at once.
-        locks_max: Option<u64>,
-    },
-    /// It gets another secret.
-    Rotate {
-        /// Of the new secret.
-        hash: KeyHash,
-        /// For how long the old one is still taken, in milliseconds.
-        overlap_ms: u64,
-    },
-    /// It is refused from now on.
-    Revoke,
-}
-
-/// Why a key was not changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum KeyRefusal {
-    /// There is one of this name, or with this secret.
-    Exists,
-    /// There is none of this name, or it was revoked or has expired.
-    Unknown,
-    /// There are as many as there may be.
-    TooMany,
-    /// Locks are held with the one that had this name before: a new one would go on with them.
-    HoldsLocks,
-}
-
-impl KeyChange {
-    /// A change of the key `name`.
-    #[must_use]
-    pub fn new(name: KeyName, action: KeyAction) -> Self {
-        Self { lock: LockKey::of_key(&name), name, action }
-    }
-
-    /// The key after this change, or `None` if nothing changes. `held` is how many locks are held with it.
-    pub(crate) fn apply_to(&self, keys: &Keys, held: u64, now: WallTime) -> Result<Option<Key>, KeyRefusal> {
-        let known = keys.get(&self.name);
-        let live = known.filter(|key| !key.is_over(now));
-        let has_newest = |hash: KeyHash| live.is_some_and(|key| key.secrets[0].hash == hash);
-        let after = |length_ms: u64| WallTime(now.0.saturating_add(length_ms));
-        let revision = known.map_or(1, |key| key.revision + 1);
-        // An operator who got no answer does it again, perhaps with another new secret. The one that programs use must
-        // survive that.
-        let secrets = |new: KeyHash, old_end: WallTime| {
-            let old = known.into_iter().flat_map(|key| &key.secrets).filter(|old| old.hash != new).map(|old| {
-                let until = old.until.map_or(old_end, |until| until.min(old_end));
-                // The clock of the next leader may be behind.
-                KeySecret { hash: old.hash, until: Some(if until > now { until } else { WallTime(0) }) }
-            });
-            std::iter::once(KeySecret { hash: new, until: None }).chain(old).take(SECRETS_MAX).collect::<Vec<_>>()
-        };
-        match &self.action {
-            KeyAction::New { hash, scopes, expires_in_ms, locks_max } if has_newest(*hash) => {
-                let is_same = |key: &Key| {
-                    let expires_at =
-                        expires_in_ms.map(|length_ms| WallTime(key.changed_at.0.saturating_add(length_ms)));
-                    key.scopes == *scopes && key.locks_max == *locks_max && key.expires_at == expires_at
-                };
-                if live.is_some_and(is_same) { Ok(None) } else { Err(KeyRefusal::Exists) }
-            }
-            KeyAction::New { hash, .. } if live.is_some() || keys.name_of(*hash).is_some() => Err(KeyRefusal::Exists),
-            KeyAction::New { .. } if held > 0 => Err(KeyRefusal::HoldsLocks),
-            KeyAction::New { .. } if known.is_none() && keys.len() >= KEYS_MAX => Err(KeyRefusal::TooMany),
-            KeyAction::New { hash, scopes, expires_in_ms, locks_max } => Ok(Some(Key {
-                name: self.name.clone(),
-                revision,
-                secrets: secrets(*hash, now),
-                scopes: scopes.clone(),
-                changed_at: now,
-                expires_at: expires_in_ms.map(after),
-                locks_max: *locks_max,
-            })),
-            KeyAction::Rotate { hash, .. } if keys.name_of(*hash).is_some() && !has_newest(*hash) => {
-                Err(KeyRefusal::Exists)
-            }
-            KeyAction::Rotate { hash, overlap_ms } => {
-                let key = live.ok_or(KeyRefusal::Unknown)?;
-                let secrets = secrets(*hash, after(*overlap_ms));
-                let is_new = secrets != key.secrets;
-                Ok(is_new.then(|| Key { revision, secrets, changed_at: now, ..key.clone() }))
-            }
-            KeyAction::Revoke => match known {
-                None => Err(KeyRefusal::Unknown),
-                Some(key) if key.is_revoked() => Ok(None),
-                Some(key) => Ok(Some(Key { revision, scopes: Vec::new(), changed_at: now, ..key.clone() })),
-            },
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NOW: WallTime = WallTime(1_000);
-
-    fn hash(number: u8) -> KeyHash {
-        KeyHash([number; 32])
-    }
-
-    fn change(keys: &mut Keys, name: &str, action: KeyAction) -> Result<bool, KeyRefusal> {
-        let changed = KeyChange::new(KeyName::parse(name).unwrap(), action).apply_to(keys, 0, NOW)?;
-        let is_new = changed.is_some();
-        if let Some(key) = changed {
-            keys.put(key);
-        }
-        Ok(is_new)
-    }
-
-    fn new(secret: u8, scopes: &[&str]) -> KeyAction {
-        let scopes = scopes.iter().map(|scope| Scope::parse(scope).unwrap()).collect();
-        KeyAction::New { hash: hash(secret), scopes, expires_in_ms: Some(500), locks_max: None }
-    }
-
-    fn judge(keys: &Keys, secret: u8, verb: Verb, target: Target<'_>) -> Result<(), Denied> {
-        keys.judge(&Caller::Key(hash(secret)), verb, target, NOW).map(drop)
-    }
-
-    #[test]
-    fn a_scope_covers_its_names_and_the_verbs_below_its_own() {
-        let mut keys = Keys::default();
-        change(&mut keys, "worker", new(1, &["acquire:jobs/*", "read:report", "admin:mine"])).unwrap();
-        let may = |verb, target| judge(&keys, 1, verb, target).is_ok();
-        for (target, expected) in [
-            (Target::Lock("jobs/nightly"), [true, true, false]),
-            (Target::Lock("jobs/"), [true, true, false]),
-            (Target::Lock("jobs"), [false; 3]),
-            (Target::Lock("report"), [true, false, false]),
-            (Target::Lock("reports"), [false; 3]),
-            (Target::Lock("mine"), [true; 3]),
-            (Target::Prefix("jobs/n"), [true, true, false]),
-            (Target::Prefix("job"), [false; 3]),
-            (Target::Prefix("mine"), [false; 3]),
-            (Target::Cluster, [false; 3]),
-        ] {
-            assert_eq!(Verb::ALL.map(|verb| may(verb, target)), expected, "{target:?}");
-        }
-        change(&mut keys, "prometheus", new(2, &["read:*"])).unwrap();
-        assert_eq!(judge(&keys, 2, Verb::Read, Target::Cluster), Ok(()));
-        assert_eq!(judge(&keys, 2, Verb::Acquire, Target::Lock("jobs")), Err(Denied::Lacks(Verb::Acquire)));
-        assert_eq!(judge(&keys, 3, Verb::Read, Target::Cluster), Err(Denied::UnknownKey));
-        assert_eq!(keys.judge(&Caller::Trusted, Verb::Admin, Target::Cluster, NOW), Ok(None));
-    }
-
-    #[test]
-    fn a_scope_is_a_verb_and_names() {
-        for text in ["read:a", "acquire:*", "admin:a b:c*"] {
-            assert_eq!(Scope::parse(text).unwrap().to_string(), text);
-        }
-        for wrong in ["", "read", "read:", ":a", "write:a", "Read:a", " read:a"] {
-            assert_eq!(Scope::parse(wrong).unwrap_err().allowed, Scope::ALLOWED, "{wrong:?}");
-        }
-    }
-
-    #[test]
-    fn a_secret_is_taken_until_it_or_its_key_is_over() {
-        let mut keys = Keys::default();
-        let all = &["admin:*"][..];
-        change(&mut keys, "worker", new(1, all)).unwrap();
-        assert_eq!(change(&mut keys, "worker", new(1, all)), Ok(false), "a repeated request");
-        assert_eq!(change(&mut keys, "worker", new(2, all)), Err(KeyRefusal::Exists));
-        assert_eq!(change(&mut keys, "other", new(1, all)), Err(KeyRefusal::Exists));
-        let rotate = |secret, overlap_ms| KeyAction::Rotate { hash: hash(secret), overlap_ms };
-        assert_eq!(change(&mut keys, "worker", rotate(2, 100)), Ok(true));
-        assert_eq!(change(&mut keys, "worker", rotate(2, 100)), Ok(false));
-        let taken = |keys: &Keys, at| {
-            [1, 2]
-                .map(|secret| keys.judge(&Caller::Key(hash(secret)), Verb::Read, Target::Cluster, WallTime(at)).is_ok())
-        };
-        assert_eq!(taken(&keys, 1_099), [true, true]);
-        assert_eq!(taken(&keys, 1_100), [false, true]);
-        assert_eq!(taken(&keys, 1_500), [false, false], "the key has expired");
-        assert_eq!(change(&mut keys, "worker", KeyAction::Revoke), Ok(true));
-        assert_eq!(taken(&keys, 1_000), [false, false]);
-        assert_eq!(change(&mut keys, "worker", KeyAction::Revoke), Ok(false));
-        assert_eq!(change(&mut keys, "worker", rotate(3, 0)), Err(KeyRefusal::Unknown));
-        assert_eq!(change(&mut keys, "nobody", KeyAction::Revoke), Err(KeyRefusal::Unknown));
-        for old in [1, 2] {
-            assert_eq!(change(&mut keys, "worker", new(old, all)), Err(KeyRefusal::Exists), "a late copy");
-        }
-        assert_eq!(change(&mut keys, "worker", new(4, all)), Ok(true), "the name may be used again");
-        assert_eq!(taken(&keys, 0), [false, false], "even if a clock is behind");
-        assert_eq!(change(&mut keys, "worker", rotate(5, 0)), Ok(true));
-        for old in [1, 2, 4] {
-            assert_eq!(change(&mut keys, "worker", rotate(old, 0)), Err(KeyRefusal::Exists), "a late copy");
-        }
-    }
-
-    #[test]
-    fn a_jwt_stands_only_for_a_key_without_a_secret() {
-        let mut keys = Keys::default();
-        let stand_in = KeyHash::of_no_secret([7; 16]);
-        let scopes = vec![Scope::parse("read:*").unwrap()];
-        change(&mut keys, "pod", KeyAction::New { hash: stand_in, scopes, expires_in_ms: None, locks_max: None })
-            .unwrap();
-        change(&mut keys, "worker", new(1, &["read:*"])).unwrap();
-        assert_eq!(keys.iter().map(Key::hash_for_jwts).collect::<Vec<_>>(), [Some(stand_in), None]);
-    }
-
-    #[test]
-    fn an_older_record_brings_no_revoked_key_back() {
-        let mut keys = Keys::default();
-        change(&mut keys, "worker", new(1, &["admin:*"])).unwrap();
-        let old: Vec<Key> = keys.clone().into();
-        change(&mut keys, "worker", KeyAction::Revoke).unwrap();
-        for key in old {
-            keys.put(key);
-        }
-        assert_eq!(judge(&keys, 1, Verb::Read, Target::Cluster), Err(Denied::UnknownKey));
-        let all: Vec<Key> = keys.clone().into();
-        assert_eq!(Keys::from(all), keys);
     }
 }
