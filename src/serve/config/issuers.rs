@@ -26,7 +26,10 @@ pub(super) fn of(options: &ServeOptions) -> Result<Issuers, String> {
 }
 
 fn in_text(text: &str, folder: &Path) -> Result<Issuers, String> {
-    Issuers::new(parse::<IssuersFile>(text)?.issuer, folder)
+    let has_single_brackets =
+        text.lines().any(|line| line.trim_start_matches([' ', '\u{FEFF}']).starts_with("[issuer]"));
+    let hint = if has_single_brackets { ". Begin each entry with [[issuer]], in double brackets" } else { "" };
+    Issuers::new(parse::<IssuersFile>(text).map_err(|why| why + hint)?.issuer, folder)
 }
 
 #[cfg(test)]
@@ -60,6 +63,7 @@ mod tests {
             (String::new(), "[[issuer]]"),
             (FILE.repeat(2), "\"gitlab\": another entry has this name"),
             (FILE.replace("[[issuer]]", "[[issuers]]"), "line 1: unknown field `issuers`"),
+            (FILE.replace("[[issuer]]", "[issuer]"), "in double brackets"),
             (FILE.replace("require", "requires"), "line 7: unknown field `requires`"),
             (FILE.replace("\"true\"", "true"), "line 7: invalid type: boolean"),
             (FILE.replace("audience = \"locks\"\n", ""), "missing field `audience`"),
@@ -70,6 +74,8 @@ mod tests {
             (FILE.replace("project_id", "project_path"), "claim: allowed"),
             (FILE.replace(url, "http://git.example/keys"), "jwks: allowed"),
             (FILE.replace(url, "keys.json"), "jwks: /nonexistent/keys.json: "),
+            (FILE.replace(url, "/dev/null"), "jwks: /dev/null: it is not JSON"),
+            (format!("{FILE}token_file = \"eyJhbGci.e30.c2ln\""), "token_file: give the name of a file"),
             (format!("{FILE}ca_file = \"ca.pem\""), "ca_file: /nonexistent/ca.pem: "),
             (format!("{FILE}token_file = \"/dev/zero\""), "token_file: /dev/zero: it is larger than 1 MiB"),
             (format!("{FILE}ca_file = \"ca.pem\"").replace(url, "keys.json"), "only for a jwks that begins with"),

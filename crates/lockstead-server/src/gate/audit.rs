@@ -42,8 +42,8 @@ impl Drop for AuditLine {
         }
         let client = sender.address.map_or_else(|| "gone".to_owned(), |address| address.to_string());
         let object = object.0.get().map_or("", String::as_str);
-        // Quoted, because the issuer's users choose parts of it.
-        let sub = subject.as_deref().map(tracing::field::debug);
+        // Without `%`, a string is quoted. The issuer's users choose parts of this one.
+        let sub = subject.as_deref();
         tracing::info!(target: "audit", %by, sub, %client, %object, status, "{call}");
     }
 }

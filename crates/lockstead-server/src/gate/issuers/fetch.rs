@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
-use http_body_util::{BodyExt as _, Empty, Limited};
+use http_body_util::{BodyExt as _, Empty, LengthLimitError, Limited};
 use hyper::header::{AUTHORIZATION, USER_AGENT};
-use hyper::{Request, StatusCode};
+use hyper::{Request, StatusCode, Uri};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
@@ -40,6 +40,9 @@ pub async fn fetch(url: &str, bearer: Option<&str>, ca_file: Option<&Path>) -> R
 
 #[expect(deprecated, reason = "ring needs no more than a C compiler: see ADR 11")]
 async fn get(url: &str, bearer: Option<&str>, ca_file: Option<&Path>) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
+    if !is_https(url) {
+        return Err("the URL is not an https:// URL".into());
+    }
     let ca_file = ca_file.map(Path::to_owned);
     let roots = spawn_blocking(move || roots(ca_file.as_deref())).await??;
     let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
@@ -55,7 +58,14 @@ async fn get(url: &str, bearer: Option<&str>, ca_file: Option<&Path>) -> Result<
     if response.status() != StatusCode::OK {
         return Err(format!("the response is HTTP {}", response.status()).into());
     }
-    Ok(Limited::new(response.into_body(), BYTES_MAX).collect().await?.to_bytes())
+    match Limited::new(response.into_body(), BYTES_MAX).collect().await {
+        Err(error) if error.is::<LengthLimitError>() => Err("the response is larger than 1 MiB".into()),
+        body => Ok(body?.to_bytes()),
+    }
+}
+
+pub(super) fn is_https(url: &str) -> bool {
+    url.parse::<Uri>().is_ok_and(|url| url.scheme_str() == Some("https"))
 }
 
 /// The CAs in a file, or those of the system.

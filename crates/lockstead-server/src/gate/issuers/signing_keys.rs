@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hyper::Uri;
-use lockstead_api::{ErrorBody, ErrorCode};
+use lockstead_api::{ErrorBody, ErrorCode, JWT_PREFIX};
 use lockstead_core::saved_text;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
@@ -19,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::entry::{IssuerEntry, unauthenticated};
-use super::fetch::{BYTES_MAX, TIME_MAX, fetch, roots};
+use super::fetch::{BYTES_MAX, TIME_MAX, fetch, is_https, roots};
 use super::key_set::{KeySet, Signer};
 
 /// The least time between two loads.
@@ -50,12 +49,15 @@ struct Loaded {
 }
 
 impl SigningKeys {
-    /// Checks the entry's files, which may be relative to `folder`. It loads no keys, so a node starts during an outage.
+    /// Checks the entry's files, which may be relative to `folder`. It fetches nothing, so a node starts during an outage.
     pub(super) fn new(entry: &IssuerEntry, folder: &Path) -> Result<Self, String> {
+        if entry.token_file.as_ref().is_some_and(|file| file.to_string_lossy().trim().starts_with(JWT_PREFIX)) {
+            return Err("token_file: give the name of a file, not its content".to_owned());
+        }
         let ca_file = entry.ca_file.as_ref().map(|file| folder.join(file));
         let token_file = entry.token_file.as_ref().map(|file| folder.join(file));
         let source = if entry.jwks.contains("://") {
-            if !entry.jwks.parse::<Uri>().is_ok_and(|url| url.scheme_str() == Some("https")) {
+            if !is_https(&entry.jwks) {
                 return Err("jwks: allowed: an https:// URL, or a file".to_owned());
             }
             ca_file.as_deref().map(|file| roots(Some(file))).transpose().map_err(|why| format!("ca_file: {why}"))?;
@@ -65,7 +67,11 @@ impl SigningKeys {
             return Err("ca_file and token_file are only for a jwks that begins with https://".to_owned());
         } else {
             let file = folder.join(&entry.jwks);
-            read(&file).map_err(|why| format!("jwks: {why}"))?;
+            let text = read(&file).map_err(|why| format!("jwks: {why}"))?;
+            let in_file = |why: &str| format!("jwks: {}: {why}", file.display());
+            if KeySet::parse(&text).map_err(|why| in_file(&why))?.len() == 0 {
+                return Err(in_file("it has no key with a `kid` for RS256 or ES256"));
+            }
             Source::File(file)
         };
         Ok(Self { issuer: entry.name.clone(), source, loaded: Mutex::default(), missed: Notify::new() })
