@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use lockstead_api::{ErrorBody, ErrorCode, key_hash};
+use lockstead_core::events::Watched;
 use lockstead_core::{Caller, Denied, Keys, Readable, Target, Verb};
 use lockstead_raft::Role;
 use tokio::time::{Instant, sleep};
@@ -263,6 +264,14 @@ impl<N: Locks> Gate<N> {
     /// Whether the rate limit allows one more log line about a refused request.
     pub(crate) fn may_log_refusal(&self) -> bool {
         self.refusals.allow()
+    }
+}
+
+/// The locks that a caller must be allowed to read in order to watch these.
+pub(crate) fn target_of(watched: &Watched) -> Target<'_> {
+    match watched {
+        Watched::Name(name) => Target::Lock(name.as_str()),
+        Watched::Prefix(prefix) => Target::Prefix(prefix),
     }
 }
 

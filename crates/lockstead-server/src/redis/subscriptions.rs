@@ -4,7 +4,7 @@ use std::future::pending;
 
 use futures::future::select_all;
 use lockstead_core::events::{Change, Watched};
-use lockstead_core::{Caller, Target, Verb};
+use lockstead_core::{Caller, Verb};
 use lockstead_raft::Cursor;
 
 use super::changes::Changes;
@@ -13,7 +13,7 @@ use super::command::Command;
 use super::failure::Failure;
 use super::key::key_in;
 use super::resp::Reply;
-use crate::gate::{Gate, WaitPermit};
+use crate::gate::{Gate, WaitPermit, target_of};
 use crate::net::Sender;
 use crate::node::Locks;
 use crate::pager::Pager;
@@ -153,13 +153,6 @@ fn follow<N: Locks>((node, gate): (&N, &Gate<N>), by: &Caller, locks: Vec<Watche
     match denied {
         Some(refused) if changes.is_empty() => Err(Failure::of_api(refused)),
         _ => Ok(changes),
-    }
-}
-
-fn target_of(watched: &Watched) -> Target<'_> {
-    match watched {
-        Watched::Name(name) => Target::Lock(name.as_str()),
-        Watched::Prefix(prefix) => Target::Prefix(prefix),
     }
 }
 

@@ -15,14 +15,14 @@ use lockstead_api::{
     ErrorBody, ErrorCode, EventId, WATCH_BEAT_MS, WATCHED_BYTES_MAX, WATCHED_MAX, WatchQuery, WatchedHold,
 };
 use lockstead_core::events::{Position, Watched};
-use lockstead_core::{Caller, ClusterId, HolderView, Table, Target, Verb};
+use lockstead_core::{Caller, ClusterId, HolderView, Table, Verb};
 use lockstead_raft::{Cursor, Feed, SubmitError};
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::limits::KeptState;
-use crate::gate::WaitPermit;
+use crate::gate::{WaitPermit, target_of};
 use crate::http::expiry::Expiry;
 use crate::http::state::Shared;
 use crate::net::Sender;
@@ -259,13 +259,6 @@ impl<N> Drop for Watcher<N> {
 fn overloaded() -> ErrorBody {
     let message = "too many clients watch or wait at this node: try another node, or try later";
     ErrorBody::new(ErrorCode::Overloaded, message).retry_after_ms(1_000)
-}
-
-fn target_of(watched: &Watched) -> Target<'_> {
-    match watched {
-        Watched::Name(name) => Target::Lock(name.as_str()),
-        Watched::Prefix(prefix) => Target::Prefix(prefix),
-    }
 }
 
 /// The number of holds in a state. Fails if the state would be too large.
