@@ -19,7 +19,7 @@ from tests.system.identity.nodes import OK, PROJECT, UNAUTHENTICATED, Caller, ad
 AN_HOUR_AGO_S = -3_600
 TTL_MS = 600_000
 # A JWT that is about to expire works for this long, or up to a second less.
-SHORT_S = 4
+SHORT_S = 7
 
 
 @pytest.fixture(scope="module")
@@ -99,6 +99,8 @@ STEPS = {
     "look": ("step", '{"name":$name,"owner":$owner}'),
     "look with nulls": ("step", '{"name":$name,"owner":$owner,"renew":null,"end":null}'),
     "release by owner": ("step", '{"name":$name,"owner":$owner,"release":$fence}'),
+}
+UNKNOWN_STEPS = {
     "renew an unknown step": ("step", '{"name":$name,"owner":$owner,"renew":$step}'),
     "end an unknown step": ("step", '{"name":$name,"owner":$owner,"end":$step}'),
     "renew a step of a free lock": ("step", '{"name":$free,"owner":$owner,"renew":$step}'),
@@ -140,6 +142,16 @@ def test_it_gets_401_without_a_secret_of_the_hold(
     assert "expired" in refusal.message
     assert_untouched(cluster, valid, hold)
     assert valid.insist(f"/v1/locks/{call}", hold.fill(body)).status in (200, 409), "the request itself is wrong"
+
+
+@pytest.mark.parametrize("case", UNKNOWN_STEPS)
+def test_it_learns_that_a_step_is_gone_and_changes_nothing(
+    cluster: Cluster, valid: Caller, expired: Caller, hold: Hold, case: str
+) -> None:
+    """With a 401, `exec` would let a step that has lost its lock run on until its TTL is over."""
+    call, body = UNKNOWN_STEPS[case]
+    assert expired.insist(f"/v1/locks/{call}", hold.fill(body)).outcome == (409, "not_holder")
+    assert_untouched(cluster, valid, hold)
 
 
 @pytest.mark.parametrize("case", OPERATIONS)
@@ -224,8 +236,9 @@ def test_a_running_step_allows_nothing_but_its_renewal_and_end(valid: Caller, ex
     of_hold = {"name": hold.name, "owner": hold.owner}
     valid.ok("step", **of_hold, begin=hold.step)
     unknown = secrets.token_hex(16)
-    for change in {"begin": hold.step}, {"renew": unknown}, {"end": unknown}:
-        assert expired.insist("/v1/locks/step", of_hold | change).outcome == UNAUTHENTICATED
+    assert expired.insist("/v1/locks/step", of_hold | {"begin": hold.step}).outcome == UNAUTHENTICATED
+    for change in {"renew": unknown}, {"end": unknown}:
+        assert expired.insist("/v1/locks/step", of_hold | change).outcome == (409, "not_holder")
     assert valid.ok("step", **of_hold)["steps"] == 1
 
 

@@ -149,7 +149,9 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 
 @pytest.mark.parametrize("name", [*GOOD, "system-ca", "file"])
 def test_the_keys_are_loaded_at_the_start(world: World, name: str) -> None:
-    eventually("the keys are loaded", lambda: keys_age_s(world.node, world.issuers[name]) < math.inf)
+    issuer = world.issuers[name]
+    # On a busy machine, the first of so many fetches may time out.
+    eventually("the keys are loaded", lambda: keys_age_s(world.node, issuer) < math.inf, within=3 * LOAD_INTERVAL_S)
     assert world.caller(name).whoami().body["key"] == f"{name}.shop"
 
 

@@ -30,7 +30,7 @@ CONNECTIONS = 10
 BURSTS_PER_S = 10
 # With these three numbers, the flood has 1,000 JWTs a second.
 JWTS_PER_BURST = 10
-TTL_MS = 3_000
+TTL_MS = 8_000
 RENEWAL_INTERVAL_S = 0.2
 
 

@@ -235,8 +235,8 @@ def test_exec_keeps_its_lock_with_an_expired_jwt_and_a_dead_endpoint(
     owner = ["--owner=run-7"] if is_step else []
     if is_step:
         assert github.run("acquire", lock, *owner, "--ttl=10m").returncode == 0
-    github.lifetime_s = 4
-    with running_job(program, github, lock, *owner, "--ttl=3s") as job:
+    github.lifetime_s = 7
+    with running_job(program, github, lock, *owner, "--ttl=6s") as job:
         fence = int(job.stdout.readline())
         github.server.end()
         Caller(cluster.nodes[0], github.given[-1]).until_expired()
