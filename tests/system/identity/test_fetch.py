@@ -64,6 +64,7 @@ BAD: dict[str, Source] = {
     "permanent-redirect": lambda exchange, keys: exchange.reply(keys, 308, location="/moved"),
     "error": lambda exchange, keys: exchange.reply(keys, 500),
     "html": lambda exchange, keys: exchange.reply(f"<html>{keys}</html>"),
+    "empty": lambda exchange, keys: exchange.reply('{"keys": []}'),
     "cut-short": lambda exchange, keys: exchange.reply(keys[:-10]),
     "too-large": lambda exchange, keys: exchange.reply(keys.ljust(KEY_SET_BYTES_MAX + 1)),
     "too-large-chunked": lambda exchange, keys: without_length(exchange, keys.ljust(KEY_SET_BYTES_MAX + 1)),

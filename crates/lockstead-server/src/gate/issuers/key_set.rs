@@ -23,6 +23,9 @@ pub(super) struct KeySet(HashMap<Signer, Jwk>);
 
 impl KeySet {
     /// Reads a JWK Set. It skips the keys that are damaged, or are not for RS256 or ES256.
+    ///
+    /// # Errors
+    /// Also if no key is left. An issuer that withdraws a key lists its successor, so that is an outage.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
         struct Document {
@@ -32,7 +35,11 @@ impl KeySet {
         let document: Document = serde_json::from_str(text)
             .map_err(|error| format!("it is not JSON with a list `keys` (line {})", error.line()))?;
         let keys = document.keys.into_iter().filter_map(|key| Jwk::deserialize(key).ok());
-        Ok(Self(keys.filter_map(|key| Some((signer_with(&key)?, key))).collect()))
+        let usable: HashMap<_, _> = keys.filter_map(|key| Some((signer_with(&key)?, key))).collect();
+        if usable.is_empty() {
+            return Err("it has no key with a `kid` for RS256 or ES256".to_owned());
+        }
+        Ok(Self(usable))
     }
 
     pub(super) fn len(&self) -> usize {

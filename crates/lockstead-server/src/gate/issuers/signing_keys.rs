@@ -68,10 +68,7 @@ impl SigningKeys {
         } else {
             let file = folder.join(&entry.jwks);
             let text = read(&file).map_err(|why| format!("jwks: {why}"))?;
-            let in_file = |why: &str| format!("jwks: {}: {why}", file.display());
-            if KeySet::parse(&text).map_err(|why| in_file(&why))?.len() == 0 {
-                return Err(in_file("it has no key with a `kid` for RS256 or ES256"));
-            }
+            KeySet::parse(&text).map_err(|why| format!("jwks: {}: {why}", file.display()))?;
             Source::File(file)
         };
         Ok(Self { issuer: entry.name.clone(), source, loaded: Mutex::default(), missed: Notify::new() })
@@ -114,11 +111,9 @@ impl SigningKeys {
             match loaded.unwrap_or_else(|_| Err(format!("no response within {TIME_MAX:?}"))) {
                 Ok(keys) => {
                     let count = keys.len();
-                    let is_news = self.put(keys) | failure.take().is_some();
-                    match count {
-                        _ if !is_news => {}
-                        0 => warn!("the issuer {issuer:?} lists no key for RS256 or ES256, so its JWTs are refused"),
-                        _ => info!(count, "loaded the signing keys of the issuer {issuer:?}"),
+                    let has_changed = self.put(keys);
+                    if failure.take().is_some() || has_changed {
+                        info!(count, "loaded the signing keys of the issuer {issuer:?}");
                     }
                 }
                 Err(why) => {

@@ -188,6 +188,9 @@ fn an_unusable_key_is_skipped_alone() {
     let secret = json!({"kty": "oct", "kid": "oct", "k": "c2VjcmV0"});
     let keys = [json!(7), secret, changed("use", "enc"), changed("alg", "PS256"), changed("n", "?"), rsa_jwk()];
     assert_eq!(KeySet::parse(&json!({"keys": keys}).to_string()).unwrap().len(), 1);
+    for unusable in [&keys[..0], &keys[..5]] {
+        assert!(KeySet::parse(&json!({"keys": unusable}).to_string()).unwrap_err().contains("it has no key"));
+    }
     assert_eq!(KeySet::parse("\n\"secret\"").unwrap_err(), "it is not JSON with a list `keys` (line 2)");
 }
 
