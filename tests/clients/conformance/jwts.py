@@ -21,6 +21,7 @@ from tests.support.expect import FENCE, TOKEN, above, containing, eventually, ex
 from tests.support.jwts import LEEWAY_S, TrustingCluster
 
 JWT_BYTES_MAX = 8_192
+POLL_S = 5
 # A JWT that soon expires keeps a case short. On a busy machine it may expire before its first use, and the next is tried.
 LIFETIMES_S = 2, 4, 8, 16, 32
 
@@ -126,9 +127,9 @@ def a_waiter_goes_on_with_the_new_jwt_in_its_file(t):
         if time.time() < workload.expires_at - 0.5:
             break
         expect(client.answer(), error="refused")
-    old = workload.jwt
+    last_poll_ends_at = workload.expires_at + POLL_S
     workload.replace_jwt()
-    workload.until_expired(old)
+    eventually("no poll with the old JWT is left", lambda: time.time() > last_poll_ends_at, within=60)
     t.cluster.release(held)
     expect(client.answer(), fence=above(held["fence"]))
 

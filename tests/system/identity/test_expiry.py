@@ -285,6 +285,20 @@ def test_a_watch_ends_at_the_expiry(node: Node, issuer: Issuer) -> None:
     assert caller.ask("/v1/locks/watch?name=shop/watched").outcome == UNAUTHENTICATED
 
 
+def test_a_poll_that_began_in_time_runs_to_its_end(node: Node, issuer: Issuer, hold: Hold) -> None:
+    """A client would repeat a poll that got 401 halfway, and then warn that the node is silent."""
+    poll = {"name": hold.name, "wait_ms": 5_000}
+    for lifetime_s in range(2, 6):
+        caller = Caller(node, issuer.jwt(PROJECT, lifetime_s - LEEWAY_S))
+        began_at = time.monotonic()
+        response = caller.ask("/v1/locks/acquire", poll)
+        # On a busy machine, the JWT may have expired before the request arrived.
+        if response.status != 401 or time.monotonic() - began_at > 5:
+            break
+    assert response.outcome == (409, "held")
+    assert caller.ask("/v1/locks/acquire", poll).outcome == UNAUTHENTICATED
+
+
 def test_waiters_get_401_at_the_expiry_and_never_the_lock(
     cluster: Cluster, issuer: Issuer, valid: Caller, hold: Hold
 ) -> None:

@@ -13,6 +13,10 @@ use lockstead_core::{Op, Proof, Renew, StepChange};
 use crate::gate::Jwt;
 use crate::node::Locks;
 
+/// No wait is made shorter than this, which is the length of a client's poll. A client that got its 401 in the middle of a
+/// poll would repeat the whole poll with its new JWT, and then take the node for silent.
+const WAIT_MS_MIN: u64 = 5_000;
+
 /// The JWT that a request has signed in with, if any. `access` puts it into the request's extensions.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Expiry(pub(super) Option<Arc<Jwt>>);
@@ -35,10 +39,10 @@ impl Expiry {
         if has_secret_of_hold(op) { Ok(()) } else { self.check(node) }
     }
 
-    /// Shortens a wait so that it ends with the JWT. If it does, it returns the refusal for the end of that wait.
+    /// Shortens a long wait so that it ends with the JWT. If it does, it returns the refusal for the end of that wait.
     pub(super) fn shorten(&self, wait_ms: &mut u64, node: &impl Locks) -> Option<ErrorBody> {
-        let jwt = self.0.as_ref().filter(|_| *wait_ms > 0)?;
-        let left_ms = jwt.left_ms(node.cluster_time());
+        let jwt = self.0.as_ref().filter(|_| *wait_ms > WAIT_MS_MIN)?;
+        let left_ms = jwt.left_ms(node.cluster_time()).max(WAIT_MS_MIN);
         (left_ms < *wait_ms).then(|| {
             *wait_ms = left_ms;
             jwt.expired()
