@@ -5,7 +5,7 @@ use lockstead_client::Client;
 use lockstead_client::api::{KeyBody, SetKeyBody};
 use lockstead_core::Level;
 
-use super::{find, warn_of_mistakes};
+use super::{find, scope_warning, warn_of_mistakes};
 use crate::options::{Nodes, client};
 use crate::output::{Exit, Failure, escaped, say};
 use crate::runtime::until_signal;
@@ -48,6 +48,7 @@ pub(super) async fn run(args: SetKeyArgs) -> Result<(), Failure> {
     let before = until_signal(async {
         let unknown = || Failure::usage(format!("there is no key {:?}, or it was revoked", rights.key));
         let before = find(&client, &rights.key).await?.ok_or_else(unknown)?;
+        refuse_slips(&before, &allow)?;
         require_level(&client).await?;
         rights.revision = before.revision;
         client.set_key(&rights).await?;
@@ -57,6 +58,18 @@ pub(super) async fn run(args: SetKeyArgs) -> Result<(), Failure> {
     report(&before, &rights);
     warn_of_mistakes(&allow, &nodes);
     Ok(())
+}
+
+/// Refuses to replace a scope by one that looks like a mistake, because running programs would lose their locks.
+pub(super) fn refuse_slips(before: &KeyBody, allow: &[String]) -> Result<(), Failure> {
+    let removes_a_scope = before.allow.iter().any(|scope| !allow.contains(scope));
+    let mut added = allow.iter().filter(|scope| !before.allow.contains(scope));
+    match added.find_map(|scope| scope_warning(scope)) {
+        Some(warning) if removes_a_scope => Err(Failure::usage(format!(
+            "{warning}. The key was not changed. If you mean that scope, first add it to the key's other scopes"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Fails unless the cluster can change a key's rights. A node of 0.7.0 would only say that it doesn't know the path.

@@ -83,6 +83,7 @@ fn set_replaces_what_is_given_and_names_the_scopes_that_it_removed() {
         ("set app", "lockstead key revoke"),
         ("set app --allow=", "lockstead key revoke"),
         ("set app --allow b", "--allow must be"),
+        ("set app --allow read:b,read:c", "repeat --allow. The key was not changed"),
         ("set app --locks-max 0", "--locks-max must be"),
         ("set app --locks-max 1 --no-locks-max", "--no-locks-max"),
         ("set other --allow read:a", "there is no key"),
@@ -91,6 +92,8 @@ fn set_replaces_what_is_given_and_names_the_scopes_that_it_removed() {
         assert!(refused.stderr.contains(advice), "{line}: {refused:?}");
     }
     assert_eq!(rights(&cluster), json!([["read:b", "read:c"], null]));
+    key(&cluster, "set app --allow read:b --allow read:c --allow read:x,y").must_exit(0);
+    key(&cluster, "set app --allow read:x,y").must_exit(0);
     key(&cluster, "revoke app").must_exit(0);
     assert!(key(&cluster, "set app --allow read:a").must_exit(2).stderr.contains("revoked"));
 }
@@ -106,6 +109,8 @@ fn apply_sets_the_rights_only_with_a_secret_that_the_key_accepts() {
     apply(FIRST, "app --allow admin:* --locks-max 2").must_exit(0);
     assert!(apply(FIRST, "app --allow read:a --locks-max 3").must_exit(0).stderr.contains("removed admin:*"));
     assert_eq!(rights(&cluster), json!([["read:a"], 3]));
+    apply(SECOND, "app --allow read:a,read:b").must_exit(2);
+    apply(FIRST, "app --allow read:a").must_exit(0);
     apply(SECOND, "app --allow read:b").must_exit(0);
     assert!(apply(FIRST, "app --allow admin:*").must_exit(2).stderr.contains("Make a new secret"));
     assert_eq!(rights(&cluster), json!([["read:b"], null]));
