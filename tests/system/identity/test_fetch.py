@@ -182,6 +182,13 @@ def test_a_bad_source_gives_no_keys_and_does_no_harm(world: World, name: str) ->
     assert world.caller("plain").ok("acquire", name=f"shop/{name}")["name"] == f"shop/{name}"
 
 
+def test_a_node_without_the_keys_closes_the_connection_so_that_a_balancer_picks_anew(world: World) -> None:
+    world.caller("plain").until_signed_in()
+    for name, expected in ("unreachable", (503, True)), ("plain", (200, False)):
+        with world.caller(name).open("/v1/whoami") as response:
+            assert (response.status, response.will_close) == expected
+
+
 @pytest.mark.parametrize("name", ["hanging", "dripping"])
 def test_a_slow_fetch_is_given_up_and_tried_again(world: World, name: str) -> None:
     eventually("a second fetch", lambda: len(world.server.requests_for(f"/{name}")) >= 2, within=3 * LOAD_INTERVAL_S)

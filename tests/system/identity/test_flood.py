@@ -2,10 +2,10 @@
 
 import http.client
 import secrets
-import socket
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import closing
 from itertools import pairwise
 from pathlib import Path
 
@@ -14,7 +14,6 @@ import pytest
 from tests.support.cluster import Node
 from tests.support.expect import PATIENCE
 from tests.support.jwts import Issuer
-from tests.support.ports import LOOPBACK
 from tests.system.identity.nodes import (
     LOAD_INTERVAL_S,
     PROJECT,
@@ -46,18 +45,18 @@ def bad_jwts(valid: str) -> list[str]:
 
 
 def flood(node: Node, valid: str, seconds: int) -> Counter[int]:
-    """Sends bursts over one connection, and counts the statuses. It catches up after a delay."""
+    """Sends bursts over one connection, and counts the statuses. It catches up after a delay, and reconnects after a 503."""
     statuses: Counter[int] = Counter()
-    plain = socket.create_connection(node.address.split(":"), PATIENCE)
-    with without_certificate(node).wrap_socket(plain, server_hostname=LOOPBACK) as tls, tls.makefile("rb") as responses:
+    tls = without_certificate(node)
+    with closing(http.client.HTTPSConnection(node.address, timeout=PATIENCE, context=tls)) as connection:
         began_at = time.monotonic()
         for burst in range(seconds * BURSTS_PER_S):
             time.sleep(max(0, began_at + burst / BURSTS_PER_S - time.monotonic()))
-            head = f"GET /v1/locks/get?name=shop/a HTTP/1.1\r\nhost: {node.address}\r\nauthorization: Bearer"
-            tls.sendall("".join(f"{head} {jwt}\r\n\r\n" for jwt in bad_jwts(valid)).encode())
-            for _ in range(JWTS_PER_BURST):
-                statuses[int(responses.readline().split()[1])] += 1
-                responses.read(int(http.client.parse_headers(responses)["content-length"]))
+            for jwt in bad_jwts(valid):
+                connection.request("GET", "/v1/locks/get?name=shop/a", headers={"authorization": f"Bearer {jwt}"})
+                response = connection.getresponse()
+                response.read()
+                statuses[response.status] += 1
     return statuses
 
 

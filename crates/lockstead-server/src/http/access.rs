@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use axum::extract::Request;
-use axum::http::header::AUTHORIZATION;
+use axum::http::header::{AUTHORIZATION, CONNECTION};
 use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
@@ -113,7 +113,10 @@ async fn pass<N: Node>(shared: &Shared<N>, route: Route, mut request: Request, n
     let (sender, method) =
         (request.extensions().get::<Sender>().copied().unwrap_or_default(), request.method().clone());
     let (by, expiry) = match jwt_in(request.headers(), route.need).filter(|_| shared.gate.goes_by_key(sender)) {
-        Some(jwt) => Box::pin(sign_in(shared, route.need, sender, jwt)).await?,
+        Some(jwt) => match Box::pin(sign_in(shared, route.need, sender, jwt)).await {
+            Ok(signed_in) => signed_in,
+            Err(refused) => return Ok(refusal_of_jwt(refused)),
+        },
         None => (identify(shared, route.need, sender, request.headers())?, Expiry::default()),
     };
     shared.gate.count(sender.ip(), &by, 1);
@@ -164,6 +167,14 @@ async fn sign_in<N: Node>(
         expiry.check(&shared.node)?;
     }
     Ok((by, expiry))
+}
+
+/// A node that lacks a signing key is still ready, so a load balancer keeps it. Only a new connection can then bring a
+/// holder to another node.
+fn refusal_of_jwt(refused: Refused) -> Response {
+    let refusal = ErrorBody::from(refused);
+    let close = (refusal.error.code == ErrorCode::CatchingUp).then_some([(CONNECTION, "close")]);
+    (close, Refused::from(refusal)).into_response()
 }
 
 /// The text after this scheme in the header `authorization`.
