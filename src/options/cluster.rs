@@ -88,7 +88,7 @@ impl Access {
     }
 
     /// Reads the credentials for a client of these nodes.
-    fn credentials(&self, nodes: &[Endpoint]) -> Result<Credentials, Failure> {
+    fn credentials(&self, nodes: &[Endpoint], timeout: Duration) -> Result<Credentials, Failure> {
         let [ca, cert, key_file] = [&self.ca, &self.cert, &self.key_file].map(|file| {
             // An empty variable counts as unset.
             file.as_deref().filter(|file| !file.is_empty()).map(Path::new)
@@ -101,7 +101,7 @@ impl Access {
         match env::var(github::AUDIENCE).ok().filter(|audience| !audience.is_empty()) {
             Some(_) if key.is_some() || cert.is_some() => with_key(key),
             Some(audience) if nodes.iter().all(Endpoint::is_tls) => {
-                github::credentials(&audience, |jwt| with_key(Some(jwt)))
+                github::credentials(&audience, timeout, |jwt| with_key(Some(jwt)))
             }
             Some(_) => Err(Failure::usage(format!("{} is for https:// addresses only", github::AUDIENCE))),
             None => with_key(key),
@@ -121,6 +121,6 @@ pub(crate) struct ApiArgs {
 
 /// A client of the endpoints given.
 pub(crate) fn client(nodes: &Nodes) -> Result<Client, Failure> {
-    let credentials = nodes.access.credentials(&nodes.endpoints)?;
+    let credentials = nodes.access.credentials(&nodes.endpoints, nodes.timeout)?;
     Ok(Client::new(nodes.endpoints.clone(), ClientConfig { timeout: nodes.timeout, credentials }))
 }

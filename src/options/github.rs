@@ -6,7 +6,7 @@
 use std::env;
 use std::sync::{OnceLock, mpsc};
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use lockstead_client::api::Secret;
 use lockstead_client::{Credentials, Key};
@@ -22,8 +22,9 @@ use crate::output::{Exit, Failure};
 /// The variable that turns this on.
 pub(crate) const AUDIENCE: &str = "LOCKSTEAD_GITHUB_AUDIENCE";
 const REFRESH_PAUSE: Duration = Duration::from_mins(1);
-/// The first JWT gets a few tries, because the command fails without it.
-const FIRST_TRIES: usize = 3;
+/// The longest time in which tries for the first JWT begin. The command handles no signal meanwhile, and GitHub kills a
+/// cancelled step after 10 s.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The runner's endpoint for JWTs.
@@ -41,6 +42,7 @@ struct Response {
 /// The credentials that `with_key` makes of the job's JWT. All clients of this process share them.
 pub(super) fn credentials(
     audience: &str,
+    timeout: Duration,
     with_key: impl FnOnce(Key) -> Result<Credentials, Failure>,
 ) -> Result<Credentials, Failure> {
     static SIGNED_IN: OnceLock<Credentials> = OnceLock::new();
@@ -56,7 +58,7 @@ pub(super) fn credentials(
     let (first_sender, first) = mpsc::channel();
     let fetch_all = move || match Source::new(url, bearer) {
         Ok(source) => {
-            let _unheard = first_sender.send(source.first_jwt());
+            let _unheard = first_sender.send(source.first_jwt(timeout));
             source.keep_fresh(SIGNED_IN.wait());
         }
         Err(why) => drop(first_sender.send(Err(why))),
@@ -81,14 +83,14 @@ impl Source {
         Ok(Self { url, bearer, runtime: runtime.map_err(|error| error.to_string())? })
     }
 
-    fn first_jwt(&self) -> Result<Secret, String> {
-        for _ in 1..FIRST_TRIES {
-            if let Ok(jwt) = self.jwt() {
-                return Ok(jwt);
+    fn first_jwt(&self, timeout: Duration) -> Result<Secret, String> {
+        let began = Instant::now();
+        loop {
+            match self.jwt() {
+                Err(_) if began.elapsed() + RETRY_PAUSE < timeout.min(RETRY_TIME_MAX) => sleep(RETRY_PAUSE),
+                jwt => return jwt,
             }
-            sleep(RETRY_PAUSE);
         }
-        self.jwt()
     }
 
     /// After a failure the last JWT stays. Even once it has expired, it keeps the locks that are held.

@@ -158,10 +158,9 @@ def test_a_missing_variable_points_to_the_permission(
     assert "id-token: write" in ran.stderr
 
 
-@pytest.mark.full
 def test_the_bearer_is_never_sent_without_tls(github: GitHub, lock: str) -> None:
     github.variables[URL] = github.variables[URL].replace("https://", "http://")
-    ran = github.run("acquire", lock)
+    ran = github.run("acquire", lock, "--timeout=200ms")
     assert ran.returncode in (2, 69)
     assert "http" in ran.stderr
     assert github.server.connection_count == 0
@@ -171,7 +170,7 @@ def echo_bearer(exchange: Exchange) -> None:
     exchange.reply(f"bad credentials: {exchange.headers['authorization']}", 403)
 
 
-# Each has a word that the message must contain. A case takes seconds, because the command tries again.
+# Each has a word that the message must contain.
 FAILURES: dict[str, tuple[Route, str]] = {
     "a refusal": (echo_bearer, "403"),
     "an error": (replying("", 500), "500"),
@@ -190,22 +189,25 @@ def assert_fails_clearly(github: GitHub, lock: str, cause: str) -> None:
     assert cause in ran.stderr
 
 
-@pytest.mark.parametrize(
-    "case", [pytest.param(case, marks=[] if case == "a refusal" else pytest.mark.full) for case in FAILURES]
-)
+@pytest.mark.parametrize("case", FAILURES)
 def test_a_failing_endpoint_gives_a_clear_error(github: GitHub, lock: str, case: str) -> None:
     github.server.routes["/token"], cause = FAILURES[case]
     assert_fails_clearly(github, lock, cause)
-    assert github.server.requests_for("/moved") == []
+    assert [request.path for request in github.server.requests] == ["/token"]
 
 
-@pytest.mark.full
+def test_a_failed_first_fetch_is_tried_again(github: GitHub, lock: str) -> None:
+    routes = iter([replying("", 503), github.server.routes["/token"]])
+    github.server.routes["/token"] = lambda exchange: next(routes)(exchange)
+    ran = github.run("acquire", lock)
+    assert (ran.returncode, len(github.server.requests)) == (0, 2), ran.stderr
+
+
 def test_a_dead_endpoint_gives_a_clear_error(github: GitHub, lock: str) -> None:
     github.server.end()
     assert_fails_clearly(github, lock, "refused")
 
 
-@pytest.mark.full
 def test_an_untrusted_endpoint_gets_no_request(cluster: Cluster, github: GitHub, lock: str) -> None:
     github.variables["SSL_CERT_FILE"] = str(cluster.certificates.ca)
     assert_fails_clearly(github, lock, "certificate")
