@@ -6,7 +6,7 @@
 use std::env;
 use std::sync::{OnceLock, mpsc};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lockstead_client::api::Secret;
 use lockstead_client::{Credentials, Key};
@@ -14,6 +14,7 @@ use lockstead_server::fetch;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use tokio::runtime::Runtime;
+use tokio::time::Instant;
 use tracing::warn;
 
 use crate::output::lines::spawn_without_signals;
