@@ -205,15 +205,15 @@ def test_the_dashboard_offers_each_prefix_and_each_query_shows_only_the_chosen_o
         for prefix in BUSY:
             sent = as_grafana_sends(query, prefix)
             eventually(f"values above 0 from {sent}", lambda sent=sent: shows_activity(sent))
-        # A quantile or a mean of nothing is NaN.
+        # A mean of nothing is NaN.
         quiet = prometheus.values(as_grafana_sends(query, QUIET))
         assert quiet, query
         assert not any(value > 0 for value in quiet), query
 
     names = prometheus.ask("label/__name__/values")
-    assert {name for name in names if name.startswith("lockstead_prefix_")} == set(
-        re.findall(r"lockstead_\w+", " ".join(queries))
-    )
+    # The buckets are too wide for quantiles.
+    expected = {name for name in names if name.startswith("lockstead_prefix_") and not name.endswith("_bucket")}
+    assert set(re.findall(r"lockstead_\w+", " ".join(queries))) == expected
 
 
 def test_the_waits_add_up_to_what_300_python_threads_measure(cluster):
