@@ -42,7 +42,7 @@ export function activityView(route, identity) {
     render(activity, moment) {
       const { now } = momentOf(activity, moment);
       const rows = activity.items.map((hold) => ({
-        key: `${hold.fence} ${hold.name}`,
+        key: `${hold.fence} ${hold.ended_at} ${hold.name}`,
         cells: cells(hold, now),
       }));
       return [

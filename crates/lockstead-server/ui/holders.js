@@ -183,5 +183,6 @@ export function outcome(hold, why = hold.result ?? hold.why) {
     hold.exit_code !== null && detail(`exit code ${hold.exit_code}`),
     hold.broken_by && detail("by ", text(hold.broken_by)),
     hold.reason && detail(text(hold.reason)),
+    hold.holder_is_dead && detail("freed at once: holder declared dead"),
   ];
 }

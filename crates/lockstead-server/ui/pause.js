@@ -1,8 +1,7 @@
 // The dialog that pauses or resumes a job or a lock.
 
 import { post } from "./api.js";
-import { reload } from "./cache.js";
-import { explain, facts, reasonError } from "./dialog.js";
+import { ChangeDialog } from "./dialog.js";
 import { byId, h, patch } from "./dom.js";
 import { text } from "./text.js";
 
@@ -23,21 +22,12 @@ const EFFECTS = {
   },
 };
 
-const dialog = byId("pause", HTMLDialogElement);
-const form = byId("pause-form", HTMLFormElement);
-const fields = byId("pause-fields", HTMLFieldSetElement);
-const reason = byId("pause-reason", HTMLInputElement);
-const submit = byId("pause-submit", HTMLButtonElement);
-const error = byId("pause-error", HTMLElement);
-
-/** @type {{ kind: string, name: string, action: "pause" | "resume" } | undefined} */
-let target;
-
-byId("pause-close", HTMLElement).onclick = () => dialog.close();
-form.onsubmit = (event) => {
-  event.preventDefault();
-  send();
+const READERS = {
+  job: "Every host that tries to run the job sees it.",
+  lock: "Everyone who asks for the lock sees it.",
 };
+
+const dialog = new ChangeDialog("pause");
 
 /**
  * @param {"job" | "lock"} kind
@@ -46,39 +36,25 @@ form.onsubmit = (event) => {
  * @param {Identity} identity
  */
 export function openPauseDialog(kind, action, name, identity) {
-  target = { kind, name, action };
-  const [label, effect] = [LABELS[action], EFFECTS[kind][action]];
-  patch(byId("pause-title", HTMLElement), `${label} this ${kind}?`);
-  patch(
-    byId("pause-target", HTMLElement),
-    facts(identity, [[LABELS[kind], h("span", { class: "name" }, text(name))]]),
+  const hasReason = action === "pause";
+  patch(byId("pause-title", HTMLElement), `${LABELS[action]} this ${kind}?`);
+  patch(byId("pause-effect", HTMLElement), EFFECTS[kind][action]);
+  patch(byId("pause-reason-help", HTMLElement), READERS[kind]);
+  patch(byId("pause-submit", HTMLElement), LABELS[action]);
+  dialog.open(
+    {
+      id: `${action} ${kind} ${name}`,
+      facts: [[LABELS[kind], h("span", { class: "name" }, text(name))]],
+      async send(reason) {
+        const body = hasReason ? { name, reason } : { name };
+        await post(`v1/admin/${kind}s/${action}`, body);
+        return `The ${kind} is ${action}d.`;
+      },
+      noun: `the ${action}`,
+      nothingHappened: "Nothing was changed",
+      hasReason,
+      closesWhenDone: true,
+    },
+    identity,
   );
-  patch(byId("pause-effect", HTMLElement), effect);
-  patch(submit, label);
-  patch(error, null);
-  form.reset();
-  fields.hidden = fields.disabled = action === "resume";
-  submit.disabled = false;
-  dialog.showModal();
-}
-
-async function send() {
-  const asked = target;
-  const tooLong = reasonError(reason.value);
-  patch(error, tooLong);
-  if (!asked || tooLong) return;
-  const { kind, name, action } = asked;
-  submit.disabled = true;
-  try {
-    const body = action === "pause" ? { name, reason: reason.value } : { name };
-    await post(`v1/admin/${kind}s/${action}`, body);
-    // The dialog may have been opened for another name meanwhile.
-    if (target === asked) dialog.close();
-    reload();
-  } catch (failure) {
-    if (target !== asked) return;
-    patch(error, text(explain(failure, "Nothing was changed", "the change")));
-    submit.disabled = false;
-    submit.focus();
-  }
 }

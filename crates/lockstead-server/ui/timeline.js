@@ -26,10 +26,14 @@ const STANDBY = { label: "Standby", style: "wait" };
 
 /**
  * @param {LockDetails} lock
- * @param {PastHold[]} pastHolds
+ * @param {PastHold[]} history The latest first.
  * @param {{ now: number, ageMs: number }} moment
  */
-export function timeline({ holders, waiters }, pastHolds, { now, ageMs }) {
+export function timeline({ holders, waiters }, history, { now, ageMs }) {
+  // A hold that was broken after its end has several entries. The earliest says when and how the hold ended.
+  const pastHolds = [
+    ...new Map(history.map((hold) => [hold.fence, hold])).values(),
+  ];
   const bars = barsOf(holders, pastHolds, now);
   const allWaits = waitsOf(waiters, pastHolds, now, ageMs);
   // A standby may wait for weeks, which would leave no room for the rest.

@@ -48,6 +48,8 @@ export interface PastHold extends Party {
   why: string;
   reason: string | null;
   broken_by: string | null;
+  /** The break freed the lock at once. */
+  holder_is_dead: boolean;
   result: string | null;
   exit_code: number | null;
 }

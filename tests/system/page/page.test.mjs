@@ -127,7 +127,7 @@ test("a break ends the hold that was shown, and never a later one", async () => 
     await row(page, "Holders", "second").waitFor();
     await button(page, "Break").click();
     await says(page, "Nothing was broken");
-    await button(page, "Cancel").click();
+    await button(page, "Close").click();
 
     await button(page, "Break…").click();
     await reason.fill("it hangs");
