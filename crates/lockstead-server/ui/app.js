@@ -8,6 +8,7 @@ import { clusterView } from "./cluster.js";
 import { showNoConnection, showTrouble } from "./connection.js";
 import { closeDialogs } from "./dialog.js";
 import { byId, patch } from "./dom.js";
+import { goToTop, keepingFocus } from "./focus.js";
 import { jobView } from "./job.js";
 import { jobsView } from "./jobs.js";
 import { clearView, showView } from "./live.js";
@@ -121,8 +122,8 @@ function navigate() {
   showSearch(kind, route);
   // A search or another page of a list keeps the old rows until the new ones come, so that nothing flickers.
   if (shown !== `${kind} ${view.title}`) enter(kind, view.title);
-  else if (!LISTS[kind]) window.scrollTo(0, 0);
-  showView(view, nextActivity(), signIn);
+  else if (!LISTS[kind]) goToTop();
+  showView(keepingFocus(view), nextActivity(), signIn);
 }
 
 /**
@@ -138,6 +139,7 @@ function enter(kind, name) {
   for (const link of byId("nav", HTMLElement).children) {
     link.setAttribute("aria-current", link.id === tab ? "page" : "false");
   }
+  window.scrollTo(0, 0);
   // The link that had the focus may be gone. A search from the overview keeps it.
   const isTyping = document.activeElement?.matches("#search");
   if (shown !== "" && !isTyping) title.focus();

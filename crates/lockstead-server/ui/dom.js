@@ -1,7 +1,7 @@
 // DOM building and patching. Strings only ever become text nodes or attribute values, never markup.
 
 /** @import { Child } from "./types.js" */
-/** @typedef {Record<string, string | number | false | undefined | (() => void)>} Attributes */
+/** @typedef {Record<string, string | number | false | undefined | ((event: Event) => void)>} Attributes */
 
 /**
  * An HTML element. `data-key` identifies it among its siblings for `patch`. A function is its click handler.
@@ -54,17 +54,21 @@ export function patch(parent, children) {
   let cursor = parent.firstChild;
   for (const { present, wanted } of pairs) {
     if (present) update(present, wanted);
-    if (present && present === cursor) cursor = present.nextSibling;
+    // A node that is moved loses the focus. So that node stays, and those that were before it move.
+    const stays =
+      present === cursor || present?.contains(document.activeElement);
+    if (present && stays) cursor = present.nextSibling;
     else parent.insertBefore(present ?? wanted, cursor);
   }
 }
 
 /**
  * Names each node by its tag, its key, and how many such nodes come before it.
- * @param {Node[]} siblings
- * @returns {[string, Node][]}
+ * @template {Node} T
+ * @param {T[]} siblings
+ * @returns {[string, T][]}
  */
-function identify(siblings) {
+export function identify(siblings) {
   /** @type {Map<string, number>} */
   const counts = new Map();
   return siblings.map((node) => {

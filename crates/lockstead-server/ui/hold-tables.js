@@ -3,7 +3,7 @@
 import { mayAdminister } from "./access.js";
 import { openBreakDialog } from "./break.js";
 import { h } from "./dom.js";
-import { counted, duration, number } from "./format.js";
+import { duration, number } from "./format.js";
 import {
   allLabels,
   isStandby,
@@ -17,9 +17,11 @@ import { href } from "./routes.js";
 import { text } from "./text.js";
 import { badge, detail, empty, section, table, when } from "./widgets.js";
 
-/** @import { Holder, Identity, LockDetails, Moment } from "./types.js" */
+/** @import { Holder, Identity, LockDetails, Moment, Waiter } from "./types.js" */
 
 const WAITERS_MAX = 100;
+/** The API also ends the list once the names of the waiters' locks take 64 KiB. From this length on, it may have. */
+const LONG_NAMES_LENGTH = 8192;
 
 /**
  * @param {LockDetails} lock
@@ -27,7 +29,7 @@ const WAITERS_MAX = 100;
  * @param {Moment} moment
  */
 export function holderTable(
-  { name, holders, holder_count, permits_taken, waiters, chain },
+  { name, holders, waiters, chain },
   identity,
   moment,
 ) {
@@ -72,17 +74,7 @@ export function holderTable(
     "Time left",
     ...(hasActions ? ["Action"] : []),
   ];
-  const cut =
-    holder_count > holders.length
-      ? ` The oldest ${number(holders.length)} are shown.`
-      : "";
-  return [
-    table("Holders", columns, rows),
-    holder_count > 1 &&
-      detail(
-        `${counted(holder_count, "holder")} take ${counted(permits_taken, "permit")}.${cut}`,
-      ),
-  ];
+  return table("Holders", columns, rows);
 }
 
 /** @param {Holder} holder */
@@ -102,8 +94,9 @@ function hostLink({ metadata: { host } }) {
 /**
  * @param {LockDetails} lock
  * @param {Moment} moment
+ * @param {number} [count] The length of the queue, if it is known. It may be a few seconds older than `lock`.
  */
-export function waiterSection({ name, waiters }, { ageMs, isStale }) {
+export function waiterSection({ name, waiters }, { ageMs, isStale }, count) {
   if (isStale)
     return section(
       "Waiters",
@@ -124,8 +117,34 @@ export function waiterSection({ name, waiters }, { ageMs, isStale }) {
   }));
   return section(
     "Waiters",
+    mayBeCut(waiters) && queueNote(waiters.length, count),
     table("Waiters", ["Place", "Waiter", "Mode", "Waiting for"], rows),
-    waiters.length >= WAITERS_MAX &&
-      detail(`Only the first ${WAITERS_MAX} waiters are shown.`),
+  );
+}
+
+/**
+ * Whether the API may have left out waiters.
+ * @param {Waiter[]} waiters
+ */
+export function mayBeCut(waiters) {
+  const names = waiters.flatMap((waiter) => waiter.any_of ?? waiter.names);
+  return (
+    waiters.length >= WAITERS_MAX || names.join("").length >= LONG_NAMES_LENGTH
+  );
+}
+
+/**
+ * Says that the queue is longer than its table, if it is or may be.
+ * @param {number} shown
+ * @param {number | undefined} count
+ */
+function queueNote(shown, count) {
+  if (count !== undefined && count > shown)
+    return detail(
+      `Only the first ${number(shown)} of ${number(count)} waiters are shown.`,
+    );
+  return (
+    count !== shown &&
+    detail(`The first ${number(shown)} waiters are shown. There may be more.`)
   );
 }

@@ -33,15 +33,19 @@ export async function listLocks(query, signal) {
 /**
  * @param {{ lock: Lock, moment: Moment }[]} locks
  * @param {Waiting | null} waiting
+ * @param {string} [label] The label by which the holders were chosen.
  */
-export function lockTable(locks, waiting) {
+export function lockTable(locks, waiting, label) {
   const queues = new Map(waiting?.locks.map((queue) => [queue.name, queue]));
   const rows = locks.map(({ lock, moment }) => {
     const queue = queues.get(lock.name);
     return {
       key: lock.name,
       tone: queue && toneOf(queue),
-      cells: [...cells(lock, queue, moment), waiters(queue, waiting, moment)],
+      cells: [
+        ...cells(lock, queue, moment, label),
+        waiters(queue, waiting, moment),
+      ],
     };
   });
   return table("Locks", COLUMNS, rows);
@@ -59,11 +63,13 @@ export function mainHolder({ holders }) {
  * @param {Lock} lock
  * @param {Queue | undefined} queue
  * @param {Moment} moment
+ * @param {string} [label]
  */
-function cells(lock, queue, moment) {
+function cells(lock, queue, moment, label) {
   const holder = mainHolder(lock);
   const name = [
-    lockLink(lock.name),
+    // Among many holders, the lock's page might not show this one.
+    lockLink(lock.name, lock.holder_count > 1 ? label : ""),
     queue && isCycle(queue.chain) && h("div", {}, deadlockBadge(queue.chain)),
     lock.paused && h("div", {}, badge("Paused", "warn")),
   ];
@@ -73,10 +79,14 @@ function cells(lock, queue, moment) {
   return [
     name,
     state(holder),
-    [who(holder), labels(holder, LABELS_MAX)],
+    [
+      who(holder),
+      labels(holder, LABELS_MAX),
+      lock.holder_count > 1 &&
+        detail(`and ${counted(lock.holder_count - 1, "other holder")}`),
+    ],
     [
       modeName(holder),
-      lock.holder_count > 1 && detail(counted(lock.holder_count, "holder")),
       limit > 1 &&
         detail(`${number(lock.permits_taken)} of ${counted(limit, "permit")}`),
       holder.names.length > 1 &&

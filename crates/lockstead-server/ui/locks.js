@@ -26,6 +26,7 @@ import {
   waiterCount,
 } from "./queues.js";
 import { href, isAt, placeOf } from "./routes.js";
+import { lockOffer } from "./search.js";
 import { countTile, tiles, unknownTile } from "./tiles.js";
 import { contendedLoader, loadTotals } from "./trouble.js";
 import {
@@ -97,7 +98,7 @@ function heldView(place, identity) {
         cutNotice("locks", place, page),
         first.length > 0 && moreQueues(place, totals.waiting),
         rows.length > 0
-          ? lockTable(rows, totals.waiting)
+          ? lockTable(rows, totals.waiting, place.label)
           : emptyPage(identity, place, page, "held locks", "-- sleep 60"),
         ageNote(page),
         place.q !== "" && elsewhere(place, identity),
@@ -270,7 +271,7 @@ function elsewhere({ q }, identity) {
       ", list the ",
       h("a", { href: href("locks", { label: q }) }, "holders with this label"),
     ],
-    mayRead(identity, q) && [", or open the lock named ", lockLink(q)],
+    lockOffer(q, (name) => mayRead(identity, name)),
     ".",
   );
 }

@@ -7,9 +7,13 @@ import { text } from "./text.js";
 
 /** @import { Child, Cluster } from "./types.js" */
 
-/** @param {string} name */
-export function lockLink(name) {
-  return h("a", { class: "name", href: href("lock", { name }) }, text(name));
+/**
+ * @param {string} name
+ * @param {string} [label] Only the holders with this label are shown there.
+ */
+export function lockLink(name, label = "") {
+  const url = href("lock", { name, label });
+  return h("a", { class: "name", href: url }, text(name));
 }
 
 /** @param {string} name */
@@ -89,7 +93,9 @@ export function table(name, columns, rows) {
  * @param {Child[]} children
  */
 export function section(title, ...children) {
-  return h("section", { "data-key": title }, h("h2", {}, title), children);
+  // The heading takes the focus when the control that had it is gone.
+  const heading = h("h2", { tabindex: -1 }, title);
+  return h("section", { "data-key": title }, heading, children);
 }
 
 /**
