@@ -10,7 +10,13 @@ import {
 } from "./chains.js";
 import { h } from "./dom.js";
 import { counted, duration, number } from "./format.js";
-import { cause, overdueBy, stateBadge } from "./job-state.js";
+import {
+  cause,
+  overdueBy,
+  PROBLEMS,
+  stateBadges,
+  worstProblem,
+} from "./job-state.js";
 import { momentOf } from "./listing.js";
 import { mainHolder } from "./lock-table.js";
 import { pauseCause } from "./notes.js";
@@ -36,8 +42,6 @@ const ROWS_MAX = 3;
 /** A deadlock takes a line for each program. */
 const CYCLES_MAX = 2;
 const PROGRAMS_MAX = 5;
-export const OVERDUE = href("jobs", { state: "overdue" });
-export const FAILED = href("jobs", { state: "failed" });
 export const WAITED_FOR = href("locks", { state: "waiting" });
 
 /**
@@ -60,13 +64,11 @@ export function worstQueues(waiting) {
 export function attention(data, moment) {
   const { jobs, totals, contended } = data;
   const { waiting, cluster } = totals;
-  const jobRows = (/** @type {Job[]} */ some = []) =>
-    some.slice(0, ROWS_MAX).map((job) => jobRow(job, moment));
+  const shownJobs = jobs ? worstJobs(jobs) : [];
   const rows = [
     ...(cluster ? nodeRows(cluster) : []),
     ...(waiting ? cyclesOf(waiting).slice(0, CYCLES_MAX).map(cycleRow) : []),
-    ...jobRows(jobs?.overdue),
-    ...jobRows(jobs?.failed),
+    ...shownJobs.map((job) => jobRow(job, moment)),
     ...(waiting ? contended.map((one) => lockRow(one, waiting, moment)) : []),
   ];
   const unknown = [
@@ -87,9 +89,25 @@ export function attention(data, moment) {
     section(
       "Needs attention",
       table("Trouble", ["Name", "State", "Cause"], rows),
-      moreLinks(data),
+      moreLinks(data, shownJobs),
     ),
   ];
+}
+
+/**
+ * The first few jobs with each problem. A job with several problems is among them once.
+ * @param {JobTrouble} trouble
+ */
+function worstJobs({ first }) {
+  /** @type {Job[]} */
+  const chosen = [];
+  for (const { kind } of PROBLEMS) {
+    const others = first[kind].filter(
+      (job) => !chosen.some(({ name }) => name === job.name),
+    );
+    chosen.push(...others.slice(0, ROWS_MAX));
+  }
+  return chosen;
 }
 
 /**
@@ -99,9 +117,9 @@ export function attention(data, moment) {
  */
 function allClear({ jobs, totals, top }, { isCurrent }) {
   const { hold_off_ms, founders, other_clusters } = totals.cluster ?? {};
-  const { overdue, failed } = jobs?.counts ?? {};
+  const hasJobProblem = PROBLEMS.some(({ kind }) => jobs?.counts[kind]);
   const hasNotice = hold_off_ms || founders || other_clusters;
-  if (!isCurrent || hasNotice || overdue || failed) return null;
+  if (!isCurrent || hasNotice || hasJobProblem) return null;
   // Clients that poll can be stuck without a queue, and the page can't tell them from standbys.
   if (!isQuiet(top)) return null;
   const waits = totals.waiting?.standbys
@@ -120,8 +138,11 @@ function allClear({ jobs, totals, top }, { isCurrent }) {
       );
 }
 
-/** @param {Data} data */
-function moreLinks({ jobs, totals: { waiting } }) {
+/**
+ * @param {Data} data
+ * @param {Job[]} shownJobs
+ */
+function moreLinks({ jobs, totals: { waiting } }, shownJobs) {
   const link = (
     /** @type {string} */ things,
     /** @type {string} */ href,
@@ -135,8 +156,14 @@ function moreLinks({ jobs, totals: { waiting } }) {
       waiting?.possible_deadlocks,
       CYCLES_MAX,
     ),
-    link("overdue jobs", OVERDUE, jobs?.counts.overdue),
-    link("failed jobs", FAILED, jobs?.counts.failed),
+    ...PROBLEMS.map(({ kind, things }) =>
+      link(
+        things,
+        href("jobs", { state: kind }),
+        jobs?.counts[kind],
+        shownJobs.filter((job) => job[kind]).length,
+      ),
+    ),
     link("locks with waiters", WAITED_FOR, waiting ? busyCount(waiting) : 0),
   ];
   return links.some(Boolean) && h("p", { class: "links" }, links);
@@ -176,10 +203,10 @@ function cycleRow(cycle) {
 function jobRow(job, { now }) {
   return {
     key: `job ${job.name}`,
-    tone: "bad",
+    tone: worstProblem(job)?.tone,
     cells: [
       jobLink(job.name),
-      stateBadge(job),
+      stateBadges(job),
       [job.overdue && `Overdue by ${overdueBy(job, now)}. `, cause(job, now)],
     ],
   };

@@ -15,6 +15,7 @@ const ENDINGS = {
   timed_out: { label: "Timed out", tone: "bad" },
   expired: { label: "Expired", tone: "warn" },
   broken: { label: "Broken", tone: "bad" },
+  missed: { label: "Missed", tone: "warn" },
   given_back: { label: "Given back", tone: "warn" },
 };
 
@@ -27,6 +28,14 @@ export function styleOf(why) {
 export function ending(why) {
   const { label, tone } = styleOf(why);
   return badge(label, tone);
+}
+
+/**
+ * The ending of a job's run. The API's `done` is a success here.
+ * @param {{ result?: string | null }} run
+ */
+export function resultOf({ result }) {
+  return result === "done" ? "succeeded" : (result ?? "no_result");
 }
 
 /**

@@ -1,10 +1,27 @@
-// The state of a job, and its cause in words.
+// The state of a job, and its cause in words. The node decides whether a job is overdue or has failed.
 
+import { ending, resultOf } from "./endings.js";
 import { duration, exactDuration, relative } from "./format.js";
+import { pauseCause } from "./notes.js";
 import { text } from "./text.js";
 import { badge, detail, none, notice, when } from "./widgets.js";
 
-/** @import { Child, Job, JobState, Run } from "./types.js" */
+/** @import { Child, Job, JobProblem, Run } from "./types.js" */
+
+/**
+ * The worst first. Each `kind` is a field of a job, and a filter of the list.
+ * @type {{ kind: JobProblem, label: string, things: string, tone: string }[]}
+ */
+export const PROBLEMS = [
+  { kind: "overdue", label: "Overdue", things: "overdue jobs", tone: "bad" },
+  { kind: "failed", label: "Failed", things: "failed jobs", tone: "bad" },
+  {
+    kind: "lock_paused",
+    label: "Lock paused",
+    things: "jobs with a paused lock",
+    tone: "warn",
+  },
+];
 
 /** @type {Record<string, string | undefined>} */
 const FAILURES = {
@@ -13,72 +30,55 @@ const FAILURES = {
   broken: "had its lock broken",
 };
 
-/**
- * The one state of a job, by the rule of the API's `state`.
- * @param {Job} job
- * @returns {JobState}
- */
-export function stateOf(job) {
-  if (job.paused) return "paused";
-  if (job.overdue) return "overdue";
-  if (job.running) return "running";
-  return openFailure(job) ? "failed" : "ok";
+/** @param {Job} job */
+export function worstProblem(job) {
+  return PROBLEMS.find(({ kind }) => job[kind]);
 }
 
 /**
- * The last failure, unless a run has succeeded since.
+ * A badge for each thing that is true of the job. If there is none, the result of its last run.
  * @param {Job} job
  */
-function openFailure({ last_failure, last_success }) {
-  return last_failure && last_failure.fence > (last_success?.fence ?? 0)
-    ? last_failure
-    : null;
-}
-
-/** @param {Job} job */
-export function isInTrouble(job) {
-  return ["overdue", "failed"].includes(stateOf(job));
-}
-
-/** @param {Job} job */
-export function stateBadge(job) {
-  switch (stateOf(job)) {
-    case "paused":
-      return badge("Paused");
-    case "overdue":
-      return badge("Overdue", "bad");
-    case "running":
-      return badge("Running", "info");
-    case "failed":
-      return badge("Failed", "bad");
-    case "ok":
-      if (job.last_start.result === "declared") return badge("Not run yet");
-      return isLastRun(job, job.last_success)
-        ? badge("Succeeded", "good")
-        : badge("No result");
-  }
+export function stateBadges(job) {
+  const badges = [
+    job.paused && badge("Paused"),
+    ...PROBLEMS.map(({ kind, label, tone }) => job[kind] && badge(label, tone)),
+    job.running && ending("running"),
+  ].filter(Boolean);
+  if (badges.length > 0) return badges.flatMap((one) => [" ", one]).slice(1);
+  return job.last_start.result === "declared"
+    ? badge("Not run yet")
+    : ending(resultOf(job.last_start));
 }
 
 /**
- * The badge, with a few words below it.
+ * The badges, with a few words for each below them.
  * @param {Job} job
  * @param {number} now
  */
 export function stateCell(job, now) {
-  const { last_start, last_failure, paused, running } = job;
-  const state = stateOf(job);
+  const { last_start, last_failure, lock_paused, paused } = job;
   const runTime = duration(now - Date.parse(last_start.started_at));
-  return [
-    stateBadge(job),
-    paused && detail(text(paused.reason)),
-    state === "overdue" && detail(`by ${overdueBy(job, now)}`),
-    state === "failed" && last_failure && detail(failure(last_failure)),
-    running &&
-      detail(
-        `${state === "running" ? "" : "running "}for ${runTime}`,
-        onHost(last_start),
-      ),
+  const remarks = [
+    paused && text(paused.reason),
+    job.overdue && `by ${overdueBy(job, now)}`,
+    job.failed && last_failure && failure(last_failure),
+    lock_paused && ["lock: ", text(lock_paused.reason)],
+    job.running && [`running for ${runTime}`, onHost(last_start)],
   ];
+  return [stateBadges(job), remarks.map((words) => words && detail(words))];
+}
+
+/**
+ * Why the job can't start at its next scheduled time, if a pause prevents that.
+ * @param {Job} job
+ */
+export function whyNoNextRun({ paused, lock_paused, next_period }) {
+  if (paused) return "not while it is paused";
+  if (!lock_paused) return null;
+  const isOverByThen =
+    Date.parse(lock_paused.until ?? "") <= Date.parse(next_period ?? "");
+  return isOverByThen ? null : "not while its lock is paused";
 }
 
 /**
@@ -90,56 +90,46 @@ export function overdueBy({ overdue_at }, now) {
 }
 
 /**
- * A sentence that says why the job is overdue or has failed.
+ * The sentences that explain a job's problems.
  * @param {Job} job
  * @param {number} now
  * @returns {Child}
  */
 export function cause(job, now) {
-  if (job.schedule_error)
-    return ["It can't run, because ", text(job.schedule_error), "."];
-  const failed = job.running ? null : openFailure(job);
-  const start = failed ?? job.last_start;
-  const time = Date.parse(start.started_at);
-  const ago = now - time < 1000 ? "just now" : relative(time, now);
-  if (job.running)
-    return [
-      `It has been running for ${duration(now - time)}`,
-      onHost(start),
-      ".",
-    ];
-  if (start.result === "declared") return "No host has ever started it.";
-  if (isLastRun(job, job.last_success))
-    return `No host has started it since its last success, ${ago}.`;
-  const outcome = failed
-    ? (FAILURES[failed.result ?? ""] ?? failedWith(failed))
-    : "ended without a result";
-  const run = isLastRun(job, start) ? "run" : "run with a result";
-  return [`Its last ${run} began ${ago}`, onHost(start), ` and ${outcome}.`];
+  const { last_start, last_failure, lock_paused, schedule_error } = job;
+  const runTime = duration(now - Date.parse(last_start.started_at));
+  const sentences = [
+    schedule_error && ["It can't run, because ", text(schedule_error), "."],
+    job.failed && last_failure && pastRun(job, last_failure, now),
+    job.running && [
+      `It has been running${job.failed ? " again" : ""} for ${runTime}`,
+      [onHost(last_start), "."],
+    ],
+    // This one is the last, because it ends with the operator's own words.
+    lock_paused && pauseCause(lock_paused, now, "Its lock"),
+  ].filter(Boolean);
+  return sentences.length > 0
+    ? sentences.flatMap((sentence) => [" ", sentence]).slice(1)
+    : pastRun(job, last_start, now);
 }
 
 /**
- * What is wrong with a job, if anything is.
+ * Says that a job is paused, is overdue or has failed, if that is so.
  * @param {Job} job
  * @param {number} now
  * @param {Child} [action]
  */
 export function jobNotice(job, now, action) {
-  const { paused } = job;
-  if (paused) {
-    const by = paused.by && [" by ", text(paused.by)];
-    const since = ["It was paused ", when(paused.at, now), by, ": "];
-    const title = "This job is paused.";
-    return notice("", title, [since, text(paused.reason)], action);
+  if (job.paused) {
+    const since = pauseCause(job.paused, now);
+    return notice("", "This job is paused.", since, action);
   }
-  if (job.overdue) {
-    const title = `This job is overdue by ${overdueBy(job, now)}.`;
-    return notice("bad", title, cause(job, now), action);
-  }
-  return (
-    stateOf(job) === "failed" &&
-    notice("bad", "This job has failed.", cause(job, now), action)
-  );
+  const problems = [
+    job.overdue && `is overdue by ${overdueBy(job, now)}`,
+    job.failed && "has failed",
+  ].filter(Boolean);
+  const title = `This job ${problems.join(" and ")}.`;
+  return problems.length > 0 && notice("bad", title, cause(job, now), action);
 }
 
 /**
@@ -160,11 +150,22 @@ export function runFacts(run) {
 }
 
 /**
+ * A sentence about the job's last run, or about its last failure.
  * @param {Job} job
- * @param {Run | null} run
+ * @param {Run} run
+ * @param {number} now
  */
-function isLastRun({ last_start }, run) {
-  return last_start.result !== "declared" && run?.fence === last_start.fence;
+function pastRun({ last_start }, run, now) {
+  if (run.result === "declared") return "No host has ever started it.";
+  const time = Date.parse(run.started_at);
+  const ago = now - time < 1000 ? "just now" : relative(time, now);
+  if (run.result === "done")
+    return `No host has started it since its last success, ${ago}.`;
+  const outcome = run.result
+    ? (FAILURES[run.result] ?? failedWith(run))
+    : "ended without a result";
+  const which = run.fence === last_start.fence ? "run" : "run with a result";
+  return [`Its last ${which} began ${ago}`, onHost(run), ` and ${outcome}.`];
 }
 
 /** @param {Run} run */

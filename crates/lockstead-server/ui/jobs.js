@@ -1,8 +1,14 @@
-// The list of scheduled jobs. Those that are overdue or have failed come first.
+// The list of scheduled jobs. Those with a problem come first.
 
 import { h } from "./dom.js";
 import { dateTime, number } from "./format.js";
-import { isInTrouble, runCell, stateCell, stateOf } from "./job-state.js";
+import {
+  PROBLEMS,
+  runCell,
+  stateCell,
+  whyNoNextRun,
+  worstProblem,
+} from "./job-state.js";
 import { listLoader, momentOf } from "./listing.js";
 import {
   ageNote,
@@ -13,6 +19,7 @@ import {
   scopeNote,
 } from "./paging.js";
 import { read } from "./quorum.js";
+import { filterJobs } from "./reads.js";
 import { href, isAt, placeOf } from "./routes.js";
 import { text } from "./text.js";
 import { countTile, tiles } from "./tiles.js";
@@ -20,7 +27,7 @@ import { loadJobTrouble, orUnknown } from "./trouble.js";
 import { detail, jobLink, none, notice, table, when } from "./widgets.js";
 
 /** @import { Route } from "./routes.js" */
-/** @import { Identity, Job, JobState, JobTrouble, Listing, Moment, Place, View } from "./types.js" */
+/** @import { Identity, Job, JobFilter, JobTrouble, Listing, Moment, Place, View } from "./types.js" */
 
 const COLUMNS = [
   "Job",
@@ -30,13 +37,12 @@ const COLUMNS = [
   "Last failure",
   "Next run",
 ];
-/** @type {{ state: JobState, label: string, things: string, tone?: string }[]} */
+/** @type {{ kind: JobFilter, label: string, things: string, tone?: string }[]} */
 const FILTERS = [
-  { state: "overdue", label: "Overdue", things: "overdue jobs", tone: "bad" },
-  { state: "failed", label: "Failed", things: "failed jobs", tone: "bad" },
-  { state: "running", label: "Running", things: "running jobs" },
-  { state: "paused", label: "Paused", things: "paused jobs" },
-  { state: "ok", label: "OK", things: "jobs in this state" },
+  ...PROBLEMS,
+  { kind: "running", label: "Running", things: "running jobs" },
+  { kind: "paused", label: "Paused", things: "paused jobs" },
+  { kind: "ok", label: "OK", things: "jobs in this state" },
 ];
 const EXAMPLE = "--schedule '* * * * *' --repeat -- date";
 
@@ -48,15 +54,13 @@ const EXAMPLE = "--schedule '* * * * *' --repeat -- date";
 export function jobsView(route, identity) {
   const place = placeOf(
     route,
-    FILTERS.map(({ state }) => state),
+    FILTERS.map(({ kind }) => kind),
   );
-  const filter = FILTERS.find(({ state }) => state === place.state);
+  const filter = FILTERS.find(({ kind }) => kind === place.state);
   const loadPage = listLoader(identity, place, async (query, signal) => {
-    const { jobs, next } = await read(
-      "v1/jobs",
-      { ...query, state: place.state },
-      signal,
-    );
+    const { jobs, next } = filter
+      ? await filterJobs(filter.kind, query, signal)
+      : await read("v1/jobs", query, signal);
     return { items: /** @type {Job[]} */ (jobs), next };
   });
   return {
@@ -72,7 +76,7 @@ export function jobsView(route, identity) {
       const { now } = momentOf(page, moment);
       const rows = jobs.map((job) => ({
         key: job.name,
-        tone: isInTrouble(job) ? "bad" : "",
+        tone: worstProblem(job)?.tone,
         cells: cells(job, now),
       }));
       const things = filter?.things ?? "scheduled jobs";
@@ -82,12 +86,15 @@ export function jobsView(route, identity) {
           notice(
             "warn",
             "The jobs could not be counted.",
-            "Overdue and failed jobs may be on any page.",
+            "It is not known how many are overdue or have failed, and they may be on any page.",
           ),
         scopeNote(identity),
         prefixNote("jobs", place),
         cutNotice("jobs", place, page),
-        isSorted && trouble && moreTrouble(trouble, place),
+        isSorted &&
+          page.next !== null &&
+          trouble &&
+          moreTrouble(trouble, place),
         rows.length > 0
           ? table("Jobs", COLUMNS, rows)
           : emptyPage(identity, place, page, things, filter ? "" : EXAMPLE),
@@ -99,38 +106,35 @@ export function jobsView(route, identity) {
 }
 
 /**
- * The jobs of the first page, led by the overdue and failed ones of all pages.
+ * The jobs of the first page, led by those with a problem from all pages.
  * @param {Job[]} jobs
  * @param {JobTrouble | null} trouble
  * @param {Place} place
  */
 function troubleFirst(jobs, trouble, place) {
-  const names = new Set(jobs.map(({ name }) => name));
-  const all = [...(trouble?.overdue ?? []), ...(trouble?.failed ?? [])]
-    .filter(({ name }) => !names.has(name) && isAt(place, name))
-    .concat(jobs);
-  return [
-    ...all.filter((job) => stateOf(job) === "overdue"),
-    ...all.filter((job) => stateOf(job) === "failed"),
-    ...all.filter((job) => !isInTrouble(job)),
-  ];
+  const byName = new Map(jobs.map((job) => [job.name, job]));
+  for (const job of Object.values(trouble?.first ?? {}).flat()) {
+    if (!byName.has(job.name) && isAt(place, job.name))
+      byName.set(job.name, job);
+  }
+  const groups = Map.groupBy(byName.values(), worstProblem);
+  return [...PROBLEMS, undefined].flatMap((key) => groups.get(key) ?? []);
 }
 
 /**
  * @param {JobTrouble} trouble
  * @param {Place} place
  */
-function moreTrouble(trouble, place) {
-  const states = /** @type {const} */ (["overdue", "failed"]);
-  const links = states
-    .filter((state) => trouble.counts[state] > trouble[state].length)
-    .map((state) =>
-      h(
-        "a",
-        { href: href("jobs", { ...place, state }) },
-        `Show all ${number(trouble.counts[state])} ${state} jobs`,
-      ),
-    );
+function moreTrouble({ counts, first }, place) {
+  const links = PROBLEMS.filter(
+    ({ kind }) => counts[kind] > first[kind].length,
+  ).map(({ kind, things }) =>
+    h(
+      "a",
+      { href: href("jobs", { ...place, state: kind }) },
+      `Show all ${number(counts[kind])} ${things}`,
+    ),
+  );
   return (
     links.length > 0 &&
     h(
@@ -152,14 +156,22 @@ function filterTiles(trouble, place, moment) {
     href: href("jobs", { ...place, state, after: "" }),
     isChosen: state === place.state,
   });
-  const total =
-    trouble && Object.values(trouble.counts).reduce((a, b) => a + b);
+  const counts = trouble && trouble.counts;
+  // Few clusters ever pause a job's lock, so that filter takes room only while it is of use.
+  const filters = FILTERS.filter(
+    ({ kind }) =>
+      kind !== "lock_paused" || counts?.lock_paused || kind === place.state,
+  );
   return tiles([
-    countTile({ label: "All jobs", ...filterBy("") }, total, moment),
-    ...FILTERS.map(({ state, label, tone }) =>
+    countTile(
+      { label: "All jobs", ...filterBy("") },
+      counts && counts.all,
+      moment,
+    ),
+    ...filters.map(({ kind, label, tone }) =>
       countTile(
-        { label, tone, ...filterBy(state) },
-        trouble && trouble.counts[state],
+        { label, tone, ...filterBy(kind) },
+        counts && counts[kind],
         moment,
       ),
     ),
@@ -177,7 +189,7 @@ function cells(job, now) {
     [h("code", {}, text(job.schedule)), detail(text(job.zone))],
     runCell(job.last_success, now),
     runCell(job.last_failure, now),
-    job.next_period && !job.paused
+    job.next_period && !whyNoNextRun(job)
       ? [
           when(job.next_period, now),
           detail(dateTime(Date.parse(job.next_period))),

@@ -64,9 +64,13 @@ function show(view, count) {
 }
 
 async function jobCount() {
-  const { overdue, failed } = (await loadJobTrouble()).counts;
+  const { counts } = await loadJobTrouble();
+  const { overdue, failed, overdue_or_failed, lock_paused } = counts;
   const words = `${number(overdue)} overdue, ${number(failed)} failed`;
-  return ifAny(overdue + failed, "bad", words);
+  return (
+    ifAny(overdue_or_failed, "bad", words) ??
+    ifAny(lock_paused, "warn", `${number(lock_paused)} with a paused lock`)
+  );
 }
 
 async function lockCount() {

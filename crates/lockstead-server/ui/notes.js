@@ -70,10 +70,11 @@ export function pausedSection({ items, next }, now) {
  * As in "It was paused 3 min ago by ops, and that ends in 1 h: sale".
  * @param {Pause} pause
  * @param {number} now
+ * @param {string} [subject]
  */
-export function pauseCause({ reason, at, by, until }, now) {
+export function pauseCause({ reason, at, by, until }, now, subject = "It") {
   return [
-    ["It was paused ", when(at, now), by && [" by ", text(by)]],
+    [subject, " was paused ", when(at, now), by && [" by ", text(by)]],
     until && [", and that ends ", when(until, now)],
     [": ", text(reason)],
   ];

@@ -1,12 +1,6 @@
 // The first view: everything that needs attention, recent refusals and expiries, and a few of the held locks.
 
-import {
-  attention,
-  FAILED,
-  OVERDUE,
-  WAITED_FOR,
-  worstQueues,
-} from "./attention.js";
+import { attention, WAITED_FOR, worstQueues } from "./attention.js";
 import { h } from "./dom.js";
 import { listLoader, momentOf } from "./listing.js";
 import { listLocks, lockTable } from "./lock-table.js";
@@ -29,6 +23,8 @@ import { grantNotices, section } from "./widgets.js";
 /** @import { Identity, Listing, Lock, Moment, View } from "./types.js" */
 /** @typedef {Trouble & { page: Listing<Lock> }} Data */
 
+const OVERDUE = href("jobs", { state: "overdue" });
+const FAILED = href("jobs", { state: "failed" });
 const LOCKS_MAX = 8;
 const START = { q: "", prefix: "", state: "", label: "", after: "" };
 

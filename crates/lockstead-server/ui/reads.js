@@ -1,10 +1,10 @@
-// The reads of one lock, one job and the cluster, which several views need.
+// The reads of one lock, of jobs and of the cluster, which several views need.
 
 import { ApiError, get, hasCode } from "./api.js";
 import { noteMembers } from "./members.js";
 import { noteNoQuorum, read } from "./quorum.js";
 
-/** @import { Cluster, Job, LockDetails } from "./types.js" */
+/** @import { Cluster, Job, JobTrouble, LockDetails } from "./types.js" */
 
 /**
  * A lock, which has no holders if it is free.
@@ -41,6 +41,25 @@ export async function getJob(name, signal) {
     if (hasCode(error, "unknown_job")) return null;
     throw error;
   }
+}
+
+/**
+ * One page of the jobs in a filter, and the number of jobs in each filter. The node scans all jobs for this.
+ * @param {string} filter A `JobFilter`.
+ * @param {Record<string, string | number>} query
+ * @param {AbortSignal} [signal]
+ * @returns {Promise<{ jobs: Job[], next: string | null, counts: JobTrouble["counts"] }>}
+ */
+export async function filterJobs(filter, query, signal) {
+  // The API's `state` has one value for each job, so it hides the failure of a job that is running or overdue.
+  const wanted = ["failed", "lock_paused"].includes(filter)
+    ? { [filter]: "true" }
+    : { state: filter };
+  const page = await read("v1/jobs", { ...query, ...wanted }, signal);
+  const { jobs, next, counts, totals } = page;
+  if (!totals) throw new Error("it doesn't say which jobs have failed");
+  const all = Object.values(counts).reduce((sum, count) => sum + count);
+  return { jobs, next, counts: { ...counts, ...totals, all } };
 }
 
 /**

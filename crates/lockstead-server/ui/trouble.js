@@ -1,13 +1,13 @@
-// What is wrong in the cluster: overdue and failed jobs, locks with waiters, and unhealthy nodes. The navigation and
+// What is wrong in the cluster: jobs with a problem, locks with waiters, and unhealthy nodes. The navigation and
 // the views share these loads, so that the node gets each request once.
 
 import { readsAll } from "./access.js";
 import { nodeTime } from "./api.js";
 import { cached } from "./cache.js";
-import { read, readWithLeader } from "./quorum.js";
-import { getCluster, getLock } from "./reads.js";
+import { readWithLeader } from "./quorum.js";
+import { filterJobs, getCluster, getLock } from "./reads.js";
 
-/** @import { Cluster, Contended, Identity, Job, JobTrouble, Queue, Totals, Waiting } from "./types.js" */
+/** @import { Cluster, Contended, Identity, JobProblem, JobTrouble, Queue, Totals, Waiting } from "./types.js" */
 
 const CLUSTER_KEEP_MS = 2000;
 const WAITING_KEEP_MS = 2000;
@@ -16,7 +16,7 @@ const JOBS_KEEP_MS = 5000;
 /** Each contended lock costs a request. */
 const CONTENDED_KEEP_MS = 4000;
 const WAITED_FOR_MAX = 1000;
-/** The most overdue jobs, and the most failed ones, that are loaded with the counts. */
+/** The most jobs with each problem that are loaded with the counts. */
 const JOBS_MAX = 10;
 
 /** Only for a key that reads everything. */
@@ -29,22 +29,10 @@ export const loadCluster = cached(() => getCluster(), CLUSTER_KEEP_MS);
 export const loadWaiting = cached(async () => {
   const query = { limit: WAITED_FOR_MAX };
   const waiting = await readWithLeader("v1/locks/waiting", query);
-  // A tab can outlast its node's rollback to a release without these fields.
-  const locks = waiting.locks.map((/** @type {object} */ queue) => ({
-    standbys: 0,
-    chain: [],
-    ...queue,
-  }));
-  return {
-    standbys: 0,
-    possible_deadlocks: 0,
-    ...waiting,
-    locks,
-    time: nodeTime(),
-  };
+  return { ...waiting, time: nodeTime() };
 }, WAITING_KEEP_MS);
 
-/** The jobs that the key may read, counted by state, with the first that are overdue or have failed. */
+/** The jobs that the key may read, counted by filter, with the first few that have each problem. */
 export const loadJobTrouble = cached(jobTrouble, JOBS_KEEP_MS);
 
 /**
@@ -116,15 +104,13 @@ export function unhealthyMembers({ members, unhealthy, node_id }) {
 
 /** @returns {Promise<JobTrouble>} */
 async function jobTrouble() {
-  const list = (/** @type {string} */ state) =>
-    read("v1/jobs", { state, limit: JOBS_MAX });
-  /** @type {{ counts: JobTrouble["counts"], jobs: Job[] }} */
-  const { counts, jobs } = await list("overdue");
-  /** @type {Job[]} */
-  const failed = counts.failed > 0 ? (await list("failed")).jobs : [];
-  // A job whose state changed between the two requests is in both responses.
-  const overdue = jobs.filter(
-    (job) => !failed.some(({ name }) => name === job.name),
-  );
-  return { counts, overdue, failed };
+  const query = { limit: JOBS_MAX };
+  const { counts, jobs: overdue } = await filterJobs("overdue", query);
+  const firstOf = async (/** @type {JobProblem} */ kind) =>
+    counts[kind] > 0 ? (await filterJobs(kind, query)).jobs : [];
+  const [failed, lock_paused] = await Promise.all([
+    firstOf("failed"),
+    firstOf("lock_paused"),
+  ]);
+  return { counts, first: { overdue, failed, lock_paused } };
 }

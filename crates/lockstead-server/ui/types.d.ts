@@ -183,16 +183,32 @@ export interface Job {
   overdue: boolean;
   overdue_after_ms: number | null;
   schedule_error?: string;
+  failed: boolean;
   paused: Pause | null;
+  lock_paused: Pause | null;
 }
 
-export type JobState = "paused" | "overdue" | "running" | "failed" | "ok";
+/** The fields of a job that mean trouble. Several can be set at once. */
+export type JobProblem = "overdue" | "failed" | "lock_paused";
+export type JobFilter = JobProblem | "running" | "paused" | "ok";
 
-/** The number of jobs in each state, and the first few that are in trouble. */
+/** The number of jobs in each filter, and the first few with each problem. */
 export interface JobTrouble {
-  counts: Record<JobState, number>;
-  overdue: Job[];
-  failed: Job[];
+  counts: Record<JobFilter | "all" | "overdue_or_failed", number>;
+  first: Record<JobProblem, Job[]>;
+}
+
+/** A row of periods in which no run has started. `first` and `last` are starts of periods. */
+export interface Gap {
+  first: string;
+  last: string;
+  /** Null if the node has stopped counting. */
+  count: number | null;
+}
+
+export interface Missed {
+  since: string;
+  gaps: Gap[];
 }
 
 export interface Member {
