@@ -11,7 +11,8 @@
 # The alert on possible deadlocks is off unless you also load deadlock-alert.yml.
 #
 # The thresholds fit the default timing. It is made for round trips up to 200 ms and syncs up to 300 ms. On a fast
-# network with fast disks, lower those of the three alerts that end in Slow.
+# network with fast disks, lower those of the three alerts that end in Slow. For commits and syncs, choose the
+# bound of a bucket (a value of `le`). With any other threshold, the alert can fire too early or too late.
 
 groups:
   - name: lockstead-quorum
@@ -312,9 +313,9 @@ groups:
   - name: lockstead-disk
     rules:
       - alert: LocksteadCommitSlow
-        # The bucket that holds the slowest supported commit: a round trip and two syncs.
+        # The first bound of a bucket above the slowest supported commit: a round trip and two syncs.
         expr: |
-          histogram_quantile(0.99, sum by (cluster, le) (rate(lockstead_commit_seconds_bucket{job="lockstead"}[5m]))) > 0.82
+          histogram_quantile(0.99, sum by (cluster, le) (rate(lockstead_commit_seconds_bucket{job="lockstead"}[5m]))) > 0.8192
         for: 10m
         labels:
           severity: warning
@@ -323,7 +324,7 @@ groups:
           runbook: docs/operations.md#slow-disk-or-network
 
       - alert: LocksteadSyncSlow
-        # The slowest supported sync.
+        # The slowest supported sync, which is also the bound of a bucket.
         expr: |
           histogram_quantile(0.99,
             sum by (cluster, instance, le) (rate(lockstead_log_sync_seconds_bucket{job="lockstead"}[5m]))) > 0.3

@@ -10,9 +10,9 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use prometheus_client::metrics::histogram::Histogram;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-use super::{lock_time_histogram, seconds};
+use super::seconds;
 
 #[derive(Debug)]
 pub(crate) struct PrefixMetrics {
@@ -38,8 +38,8 @@ impl PrefixMetrics {
         let series_of = |prefix: &String| Series {
             // Prometheus takes an empty label for none.
             label: if prefix.is_empty() { "*".to_owned() } else { label_value(prefix) },
-            wait_seconds: lock_time_histogram(),
-            hold_seconds: lock_time_histogram(),
+            wait_seconds: coarse_histogram(),
+            hold_seconds: coarse_histogram(),
             refusals: Counter::default(),
             expiries: Counter::default(),
             breaks: Counter::default(),
@@ -132,6 +132,11 @@ impl Collector for PrefixMetrics {
         let about = ("prefix_longest_wait_seconds", "The longest current wait, except those of standbys.");
         self.family(encoder, about, time(|it| it.longest_wait_ms))
     }
+}
+
+/// A histogram of waits or of holds, in seconds. Each prefix has two, so they have few buckets: too few for quantiles.
+fn coarse_histogram() -> Histogram {
+    Histogram::new(exponential_buckets(0.001, 4.0, 14))
 }
 
 /// The value of a label. The text format can escape a newline but no other control character, so those are spelt out.

@@ -9,9 +9,12 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 
-/// Upper bounds in seconds: from a commit on a fast disk to the longest wait.
-const SECONDS_BUCKETS: [f64; 14] =
-    [0.000_5, 0.001, 0.002, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 5.0, 30.0, 120.0, 305.0];
+/// Upper bounds in seconds: from a commit on a fast disk to the longest wait. Up to 10 s each is at most twice the one
+/// before, because the web page shows quantiles of the requests that don't wait.
+const SECONDS_BUCKETS: [f64; 21] = [
+    0.000_5, 0.001, 0.002, 0.003, 0.005, 0.01, 0.015, 0.025, 0.05, 0.1, 0.15, 0.25, 0.5, 1.0, 2.0, 3.0, 5.0, 10.0,
+    30.0, 120.0, 305.0,
+];
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct RequestLabels {
