@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 import { duration, zonedClock } from "./format.js";
 import { keepMs } from "./listing.js";
 import { href } from "./routes.js";
+import { escapeHint } from "./search.js";
 import { text } from "./text.js";
 import { empty, notice } from "./widgets.js";
 
@@ -86,7 +87,10 @@ export function emptyPage(identity, place, { isCut }, things, execArguments) {
   if (place.after !== "") return empty(`There are no more ${things}.`);
   if (place.label !== "") return empty(`No ${things} match.`);
   if (place.q !== "")
-    return empty([`No ${things} have `, quoted(place.q), " in their name."]);
+    return empty([
+      [`No ${things} have `, quoted(place.q), " in their name."],
+      escapeHint(place),
+    ]);
   if (place.prefix !== "")
     return empty([`No ${things} begin with `, quoted(place.prefix), "."]);
   if (!execArguments) return empty(`There are no ${things}.`);

@@ -1,9 +1,12 @@
 // The search field of the lists. Its text is the `q` of the route.
 
-import { byId } from "./dom.js";
+import { byId, h } from "./dom.js";
 import { currentRoute, href } from "./routes.js";
+import { unescaped } from "./text.js";
+import { lockLink } from "./widgets.js";
 
 /** @import { Route } from "./routes.js" */
+/** @import { Place } from "./types.js" */
 
 const TYPING_PAUSE_MS = 200;
 /**
@@ -73,4 +76,35 @@ export function showSearch(view, route) {
   input.setAttribute("aria-label", search.label);
   const q = route.query.get("q") ?? "";
   if (input.value !== q) input.value = q;
+}
+
+/**
+ * Offers a search for the characters that escapes stand for. That can't be the default: `C:\temp` is a name too.
+ * @param {Place} place
+ */
+export function escapeHint(place) {
+  const q = unescaped(place.q);
+  if (q === place.q) return null;
+  const url = href(currentRoute().view, { ...place, q, after: "" });
+  return [
+    " The search takes escapes as plain text. ",
+    h("a", { href: url }, "Search for the invisible characters instead"),
+  ];
+}
+
+/**
+ * The end of a sentence, with a link to the lock that has the search's text as its name. A text with escapes fits two
+ * locks that look alike, so the words tell them apart.
+ * @param {string} q
+ * @param {(name: string) => boolean} mayOpen
+ */
+export function lockOffer(q, mayOpen) {
+  const meant = unescaped(q);
+  if (!mayOpen(q) || !mayOpen(meant)) return null;
+  if (meant === q) return [", or open the lock named ", lockLink(q)];
+  return [
+    ", or open one of two locks that look alike: ",
+    [lockLink(meant), " has invisible characters, and "],
+    [lockLink(q), " has the escapes as plain text"],
+  ];
 }
