@@ -182,7 +182,7 @@ impl Operation<'_> {
 
     /// Describes the query fields `contains` and `consistency`.
     pub(super) fn takes_list_options(self) -> Self {
-        let about = "Only names that contain this text. The case of ASCII letters doesn't matter.";
+        let about = "Only names that contain this text. The case of letters doesn't matter.";
         self.takes_parameter("query", "contains", about, &json!({"type": "string", "maxLength": 1_024}))
             .takes_consistency()
     }
