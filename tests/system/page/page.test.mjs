@@ -141,7 +141,7 @@ test("a break ends the hold that was shown, and never a later one", async () => 
     await page.getByLabel("The holder is dead").check();
     await button(page, "Break").click();
     await says(page, "Nobody holds this lock");
-    await row(page, "History", "second", "Broken", "it hangs").waitFor();
+    await row(page, "History", "second", "it hangs", "at once").waitFor();
     assert.equal(await page.locator(".timeline rect").count(), 2);
   };
   await withPage(`${cluster.url()}/ui#/lock?name=stuck`, use, /status of 409/);
