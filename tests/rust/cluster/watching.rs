@@ -115,6 +115,30 @@ fn metrics_follow_a_member_that_dies_falls_behind_comes_back_and_is_removed() {
 }
 
 #[test]
+fn a_new_leader_reports_no_lag_for_a_member_that_has_never_answered_it() {
+    let mut cluster = Cluster::start(3);
+    let (former, others) = cluster.leader_and_others::<2>();
+    cluster.node(former).kill();
+    eventually("the view knows the lag of the others alone", WITHIN, || {
+        let view = cluster.api(cluster.leader_among(&others)).cluster().ok()?;
+        let is_right = |member: &serde_json::Value| {
+            let is_dead = member["id"] == former;
+            member["lag"].is_null() == is_dead && member["matched"].is_null() == is_dead
+        };
+        view.body["members"].as_array()?.iter().all(is_right).then_some(())
+    });
+    until_leader_shows(&cluster, "the dead member has no lag", |shown| {
+        shown.of_member("member_reachable", former) == Some(0.0)
+            && shown.of_member("member_lag_entries", former).is_none()
+    });
+
+    cluster.node(former).start();
+    until_leader_shows(&cluster, "its lag is known again", |shown| {
+        shown.of_member("member_lag_entries", former).is_some()
+    });
+}
+
+#[test]
 fn a_leader_that_lost_its_majority_says_so_at_once_when_it_is_scraped() {
     let mut cluster = Cluster::start(3);
     let leader = cluster.leader();

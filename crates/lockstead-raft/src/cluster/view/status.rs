@@ -23,15 +23,14 @@ impl PeerView {
                 _ => MemberRole::Learner,
             };
             let last_answer = if id == self.me { Some(Duration::ZERO) } else { self.last_answer_age(id, own) };
-            let matched = matched(id, raft);
             let mut shown = MemberBody::new(id, role, member.api.clone(), member.peer.clone());
             shown.incarnation = member.incarnation.to_string();
             shown.version.clone_from(&member.version);
             shown.starts = member.starts;
             shown.reachable = self.is_reachable(id, own);
             shown.last_contact_ms = last_answer.map(millis);
-            shown.matched = matched;
-            shown.lag = matched.map(|matched| raft.last_log_index.unwrap_or(0).saturating_sub(matched));
+            shown.matched = matched(id, raft);
+            shown.lag = self.missing_entries(id, own);
             shown
         };
         raft.membership_config.nodes().map(show).collect()
@@ -59,6 +58,17 @@ impl PeerView {
         cluster.members.iter().map(show).collect()
     }
 
+    /// How many of this leader's entries a member lacks. A member that needs a snapshot confirms no entry until it has
+    /// installed it, so its own report counts until then.
+    fn missing_entries(&self, id: NodeId, own: &OwnState) -> Option<u64> {
+        if !own.raft.state.is_leader() {
+            return None;
+        }
+        let reported = || Some(self.fresh_report(id, own.now)?.progress.as_ref()?.applied);
+        let index = matched(id, &own.raft).or_else(reported)?;
+        Some(own.raft.last_log_index.unwrap_or(0).saturating_sub(index))
+    }
+
     fn missed_by_leader(&self, cluster: &ClusterAnswer, now: Now) -> Option<BTreeSet<NodeId>> {
         let leader = cluster.leader?;
         if leader != self.me {
@@ -73,7 +83,8 @@ pub(crate) fn named(id: NodeId, member: &Member) -> String {
     format!("node {id} ({})", member.peer)
 }
 
-/// The index of the last entry that a member is known to have. Only a leader knows it.
+/// The index of the last entry that a member is known to have. Only a leader knows it, and only once the member
+/// has confirmed an entry to it. A new leader doesn't know what the leaders before it have sent.
 pub(super) fn matched(id: NodeId, raft: &RaftMetrics) -> Option<u64> {
     if !raft.state.is_leader() {
         return None;
@@ -81,7 +92,7 @@ pub(super) fn matched(id: NodeId, raft: &RaftMetrics) -> Option<u64> {
     if id == raft.id {
         return Some(raft.last_log_index.unwrap_or(0));
     }
-    Some(raft.replication.as_ref()?.get(&id)?.as_ref().map_or(0, LogId::index))
+    raft.replication.as_ref()?.get(&id)?.as_ref().map(LogId::index)
 }
 
 /// Converts a measurement to microseconds. A duration of zero means that nothing was measured.
