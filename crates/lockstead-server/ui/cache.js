@@ -1,6 +1,6 @@
 // A short memory for loads that cost the node much, or that both the navigation and a view need.
 
-import { pollNow } from "./poll.js";
+import { pollNow, stopwatch } from "./poll.js";
 
 /** Timers are not exact. Without this, a result would often outlast the poll that should renew it. */
 const SLACK_MS = 100;
@@ -16,18 +16,23 @@ let generation = 0;
  * @returns {(...args: A) => Promise<T>}
  */
 export function cached(load, keepMs) {
-  /** @type {{ result: Promise<T>, generation: number, until: number } | undefined} */
+  /** @type {{ result: Promise<T>, generation: number, ageMs: () => number, keptMs: number } | undefined} */
   let last;
   return (...args) => {
-    const now = performance.now();
-    if (last?.generation === generation && now < last.until) return last.result;
-    const entry = { result: load(...args), generation, until: Infinity };
+    if (last?.generation === generation && last.ageMs() < last.keptMs)
+      return last.result;
+    const entry = {
+      ageMs: stopwatch(),
+      result: load(...args),
+      generation,
+      keptMs: Infinity,
+    };
     entry.result.then(
       (result) => {
         const ms = typeof keepMs === "number" ? keepMs : keepMs(result);
-        entry.until = now + ms - SLACK_MS;
+        entry.keptMs = ms - SLACK_MS;
       },
-      () => (entry.until = 0),
+      () => (entry.keptMs = 0),
     );
     last = entry;
     return entry.result;

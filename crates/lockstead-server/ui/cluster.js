@@ -1,6 +1,7 @@
 // The cluster as this node sees it: members, charts and certificates. It needs no leader.
 
 import { get, getMetrics, nodeTime } from "./api.js";
+import { cached } from "./cache.js";
 import { chart } from "./chart.js";
 import { h } from "./dom.js";
 import {
@@ -34,25 +35,25 @@ import {
 /** Nodes warn of a certificate from the same time on. */
 const EXPIRY_WARNING_MS = 20 * 86_400_000;
 /** For the level a node asks every member, and it seldom changes. */
-const LEVEL_INTERVAL_MS = 15_000;
+const LEVEL_KEEP_MS = 15_000;
 /** @type {Record<string, string | undefined>} */
 const CERTIFICATES = { node: "This node", ca: "CA", public: "public.pem" };
 
 /** @returns {View<{ cluster: Cluster, upgrade: Upgrade, metrics: Series[], trend: Trend }>} */
 export function clusterView() {
-  /** @type {Upgrade} */
-  let upgrade;
-  let levelDue = 0;
+  /** @type {(signal: AbortSignal) => Promise<Upgrade>} */
+  const loadUpgrade = cached(
+    (signal) => get("v1/admin/upgrade", {}, signal),
+    LEVEL_KEEP_MS,
+  );
   return {
     title: "Cluster",
     async load(signal) {
       const cluster = await getCluster(signal);
-      if (performance.now() >= levelDue) {
-        upgrade = await get("v1/admin/upgrade", {}, signal);
-        levelDue = performance.now() + LEVEL_INTERVAL_MS;
-      }
+      const upgrade = await loadUpgrade(signal);
       const metrics = parseMetrics(await getMetrics(signal));
-      return { cluster, upgrade, metrics, trend: record(metrics, nodeTime()) };
+      const trend = record(metrics, nodeTime(), cluster.leader);
+      return { cluster, upgrade, metrics, trend };
     },
     render: ({ cluster, upgrade, metrics, trend }, { now }) => [
       grantNotices(cluster),
@@ -101,7 +102,7 @@ function summary(cluster, upgrade) {
 /** @param {Cluster} cluster */
 function members(cluster) {
   const micros = (/** @type {number | null | undefined} */ us) =>
-    typeof us === "number" ? exactDuration(us / 1000) : none();
+    typeof us === "number" ? exactDuration(us / 1000) : unknown();
   const unhealthy = unhealthyMembers(cluster);
   const unhealthyFirst = new Set([
     ...unhealthy.map(({ member }) => member),
@@ -111,7 +112,8 @@ function members(cluster) {
     const trouble = unhealthy.find((each) => each.member === member);
     const vitals = cluster.vitals.find(({ id }) => id === member.id);
     const isThisNode = member.id === cluster.node_id;
-    const skewMs = vitals?.clock_skew_ms ?? null;
+    // The node goes on reporting the last clock that it has read of a member that is down.
+    const skewMs = member.reachable ? (vitals?.clock_skew_ms ?? null) : null;
     return {
       key: member.id,
       tone: trouble && "bad",
@@ -123,11 +125,11 @@ function members(cluster) {
         ],
         role(member, trouble),
         member.lag === null
-          ? none()
+          ? unknown()
           : `${number(member.lag)} ${member.lag === 1 ? "entry" : "entries"}`,
         isThisNode ? none() : micros(vitals?.round_trip_us),
         micros(vitals?.sync_us),
-        skewMs === null ? none() : exactDuration(skewMs),
+        skewMs === null ? unknown() : exactDuration(skewMs),
         text(member.version),
       ],
     };
@@ -145,6 +147,10 @@ function members(cluster) {
     ],
     rows,
   );
+}
+
+function unknown() {
+  return h("span", { class: "muted" }, "Unknown");
 }
 
 /**
@@ -180,7 +186,7 @@ function charts({ samples, isLeader }) {
     times,
     lines: [
       {
-        label: "now",
+        label: "latest",
         tone: "info",
         values: samples.map(({ grantsPerSecond }) => grantsPerSecond),
       },

@@ -65,9 +65,9 @@ export function exactDuration(ms) {
  */
 export function relative(time, now) {
   if (Math.abs(time - now) < 1000) return "now";
-  return unbroken(
-    time < now ? `${duration(now - time)} ago` : `in ${duration(time - now)}`,
-  );
+  return time < now
+    ? `${duration(now - time)} ago`
+    : `in ${duration(time - now)}`;
 }
 
 /**

@@ -1,7 +1,7 @@
 // The node's metrics, and the rates and latencies between one reading and the next.
 
 /** @typedef {{ name: string, labels: Record<string, string>, value: number }} Series */
-/** @typedef {{ time: number, holds: number, isLeader: boolean, buckets: Map<number, number> }} Reading */
+/** @typedef {{ time: number, holds: number, isLeader: boolean, hasLeader: boolean, buckets: Map<number, number> }} Reading */
 /** @typedef {{ time: number, grantsPerSecond: number | null, p50Ms: number | null, p99Ms: number | null }} Sample */
 
 const WINDOW_MS = 300_000;
@@ -46,12 +46,14 @@ export function gauge(metrics, name) {
  * Adds a reading. The latency is that of commits on the leader, and that of quick requests on other nodes.
  * @param {Series[]} metrics
  * @param {number} time
+ * @param {number | null} leader
  */
-export function record(metrics, time) {
+export function record(metrics, time, leader) {
   const isLeader = gauge(metrics, "lockstead_leading") === 1;
   const reading = {
     time,
     isLeader,
+    hasLeader: leader !== null,
     holds: gauge(metrics, "lockstead_holds_total"),
     buckets: latencyBuckets(metrics, isLeader),
   };
@@ -88,9 +90,11 @@ function between(before, after) {
   const isComparable =
     before.isLeader === after.isLeader &&
     counts.every(({ count }) => count >= 0);
+  // A node that is cut off learns of no grants, although the others may go on.
+  const knowsGrants = before.hasLeader && after.hasLeader && rate >= 0;
   return {
     time,
-    grantsPerSecond: rate >= 0 ? rate : null,
+    grantsPerSecond: knowsGrants ? rate : null,
     p50Ms: isComparable ? quantileMs(counts, 0.5) : null,
     p99Ms: isComparable ? quantileMs(counts, 0.99) : null,
   };

@@ -1,9 +1,9 @@
 // Reads with and without a quorum. They are linearizable while the node reaches a leader. Otherwise they come from
 // the node's own copy, and one request at a time checks whether the quorum is back.
 
-import { ApiError, get, hasCode } from "./api.js";
+import { ApiError, get, hasCode, nodeTime } from "./api.js";
 import { reload } from "./cache.js";
-import { poll } from "./poll.js";
+import { poll, stopwatch } from "./poll.js";
 
 /** @typedef {Record<string, string | number>} Query */
 
@@ -12,7 +12,13 @@ const CONFIRMED_MS = 2100;
 
 /** Aborted while there is no quorum. That ends the reads that would wait for a leader in vain. */
 let quorum = new AbortController();
-let confirmedAt = -Infinity;
+/**
+ * The time since a read with a leader succeeded, unless one has failed since.
+ * @type {(() => number) | undefined}
+ */
+let sinceConfirmed;
+/** @type {number | undefined} */
+let confirmedTime;
 let readableName = "";
 
 export function hasQuorum() {
@@ -22,6 +28,11 @@ export function hasQuorum() {
 /** A signal that is aborted if the quorum is missing now, or once it is lost. */
 export function quorumSignal() {
   return quorum.signal;
+}
+
+/** When a read with a leader last succeeded, by the node's wall clock. Undefined if none has. */
+export function lastCurrentTime() {
+  return confirmedTime;
 }
 
 export function noteNoQuorum() {
@@ -55,7 +66,7 @@ export function watchQuorum(name, signal) {
  * @param {AbortSignal} signal
  */
 export async function confirmConnection(signal) {
-  if (performance.now() - confirmedAt < CONFIRMED_MS) return;
+  if (sinceConfirmed && sinceConfirmed() < CONFIRMED_MS) return;
   try {
     await readWithLeader(
       "v1/locks/check",
@@ -94,9 +105,13 @@ export async function readWithLeader(path, query, signal) {
   try {
     const either = signal ? AbortSignal.any([signal, lost]) : lost;
     const data = await get(path, query, either);
-    confirmedAt = performance.now();
+    sinceConfirmed = stopwatch();
+    confirmedTime = nodeTime();
     return data;
   } catch (error) {
+    // A 404 is the answer for a free lock.
+    const isAnswer = error instanceof ApiError && error.status === 404;
+    if (!isAnswer) sinceConfirmed = undefined;
     if (lost.aborted) throw new ApiError("no_leader", "");
     if (hasCode(error, "no_leader")) noteNoQuorum();
     throw error;

@@ -62,6 +62,15 @@ export class Cluster {
     await this.#request({ kill: id });
   }
 
+  /** Stops a node's process, so that it accepts connections but answers nothing. */
+  async freeze(id) {
+    await this.#request({ freeze: id });
+  }
+
+  async thaw(id) {
+    await this.#request({ thaw: id });
+  }
+
   async stop() {
     this.#child.stdin.end();
     await this.#exited;

@@ -24,6 +24,10 @@ def serve(program: Path, folder: Path) -> None:
             match request:
                 case {"kill": number}:
                     cluster.nodes[number - 1].kill()
+                case {"freeze": number}:
+                    cluster.nodes[number - 1].stop()
+                case {"thaw": number}:
+                    cluster.nodes[number - 1].go_on()
                 case {"start": numbers}:
                     # All start before the first wait, because a node is ready only with a quorum.
                     for number in numbers:
