@@ -157,5 +157,5 @@ pub(crate) fn path(name: &str) -> Result<&Path, Failure> {
 
 /// The failure for an error whose text has a path in it.
 pub(crate) fn unusable(error: impl Display) -> Failure {
-    Failure::usage(escaped(&error.to_string()))
+    Failure::usage(error)
 }

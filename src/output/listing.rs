@@ -10,10 +10,10 @@
 use std::array::from_fn;
 use std::collections::HashSet;
 
-use unicode_width::UnicodeWidthChar;
+use unicode_segmentation::UnicodeSegmentation;
 
+use super::escapes::{escaped, quoted};
 use super::screen::{Screen, Tone};
-use super::text::{escaped, quoted};
 use super::wrap::width_of;
 
 const GAP: &str = "  ";
@@ -178,17 +178,18 @@ fn joined<const N: usize>(screen: Screen, widths: [usize; N], row: &[Cell; N]) -
     cells.collect::<Vec<_>>().join(GAP).trim_end().to_owned()
 }
 
-/// Replaces the end of a text with an ellipsis, if it is wider than `width`.
+/// Replaces the end of a text with an ellipsis, if it is wider than `width`. It never cuts an emoji, or a letter from its
+/// marks.
 fn shortened(text: &str, width: usize) -> String {
     if width_of(text) <= width {
         return text.to_owned();
     }
     let mut used = 0;
-    let fits = |letter: &char| {
-        used += letter.width().unwrap_or(0);
+    let fits = |grapheme: &&str| {
+        used += width_of(grapheme);
         used < width
     };
-    text.chars().take_while(fits).chain(['…']).collect()
+    text.graphemes(true).take_while(fits).chain(["…"]).collect()
 }
 
 #[cfg(test)]
@@ -219,6 +220,14 @@ mod tests {
             shown(34, &rows),
             "lock    state  holder\n日本語  held   backup.sh on web-3\n(A wider terminal also shows:\n  fence.)"
         );
+    }
+
+    #[test]
+    fn an_emoji_or_a_letter_with_marks_is_kept_or_cut_whole() {
+        assert_eq!(shortened("👩\u{200d}💻👩\u{200d}💻 dev", 4), "👩\u{200d}💻…");
+        assert_eq!(shortened("1\u{fe0f}\u{20e3}2\u{fe0f}\u{20e3} go", 4), "1\u{fe0f}\u{20e3}…");
+        assert_eq!(shortened("🇩🇪🇫🇷 eu", 4), "🇩🇪…");
+        assert_eq!(shortened("कीकीकी", 4), "की…");
     }
 
     #[test]

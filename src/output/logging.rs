@@ -8,8 +8,9 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::SubscriberBuilder;
 use tracing_subscriber::fmt::format::{DefaultFields, Format};
 
+use super::escapes::requoted;
 use super::lines::LineQueue;
-use super::screen::Screen;
+use super::screen::{Reader, Screen};
 
 /// The queue for everything that this process writes to stderr. A direct write could block for ever.
 pub(crate) static STDERR: LazyLock<LineQueue> = LazyLock::new(|| LineQueue::to(io::stderr()));
@@ -49,13 +50,13 @@ pub(crate) fn start_for_a_client() {
     to_stderr(filter).without_time().with_target(false).with_writer(|| Wrapping).init();
 }
 
-/// A writer to [`STDERR`] that breaks long lines if that is a terminal. The log formatter writes whole lines.
+/// A writer to [`STDERR`] that adapts names and long lines to its reader. The log formatter writes whole lines.
 struct Wrapping;
 
 impl Write for Wrapping {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let wrapped = Screen::of_stderr().map(|screen| screen.wrap(&String::from_utf8_lossy(line)));
-        STDERR.put(wrapped.map_or_else(|| line.to_owned(), String::into_bytes));
+        let text = requoted(&String::from_utf8_lossy(line), Reader::of_messages());
+        STDERR.put(Screen::of_stderr().map(|screen| screen.wrap(&text)).unwrap_or(text).into_bytes());
         Ok(line.len())
     }
 

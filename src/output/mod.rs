@@ -7,6 +7,7 @@
 //! A pipe gets the lines that scripts parse. A terminal ([`Screen`]) gets a layout for people that fits its width.
 
 mod addresses;
+mod escapes;
 mod exit;
 mod fields;
 pub(crate) mod lines;
@@ -20,10 +21,11 @@ mod text;
 mod wrap;
 
 pub(crate) use addresses::{Addresses, addresses_in, with_addresses};
+pub(crate) use escapes::{escaped, quoted};
 pub(crate) use exit::{Exit, Failure, say};
 pub(crate) use lines::LineQueue;
 pub(crate) use listing::{Cell, Column, listing};
 pub(crate) use moments::{ago, from_now, in_seconds, time_until};
 pub(crate) use screen::{Reader, Screen, Tone, fitted, pastable};
 pub(crate) use table::{facts, table};
-pub(crate) use text::{counted, duration_in_words, escaped, format_duration, format_ms, quoted, shell_word};
+pub(crate) use text::{counted, duration_in_words, format_duration, format_ms, shell_word};

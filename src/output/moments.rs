@@ -5,7 +5,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::text::escaped;
+use super::escapes::escaped;
 
 /// A moment in the past. It is never shown as a future one, even if this machine's clock is slow.
 pub(crate) fn ago(timestamp: &str) -> String {

@@ -5,6 +5,7 @@
 use std::env;
 use std::io::{self, IsTerminal};
 use std::os::fd::AsFd;
+use std::sync::LazyLock;
 
 use rustix::termios::tcgetwinsize;
 
@@ -86,6 +87,13 @@ impl Screen {
 }
 
 impl Reader {
+    /// The reader of results, which go to stdout.
+    pub(crate) fn of_results() -> Self {
+        // A long list asks for each of its names.
+        static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| Screen::of_stdout().is_some());
+        if *IS_TERMINAL { Self::Person } else { Self::Script }
+    }
+
     /// The reader of messages, which go to stderr.
     pub(crate) fn of_messages() -> Self {
         if Screen::of_stderr().is_some() { Self::Person } else { Self::Script }

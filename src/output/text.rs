@@ -1,4 +1,4 @@
-//! Formatting of strings, durations and paths for display.
+//! Formatting of counts, durations and paths for display.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,23 +6,6 @@ use std::time::Duration;
 use lockstead_core::units::in_words;
 
 use super::screen::Reader;
-
-/// Escapes control characters, and those that reorder or hide text, so that the string can't control a terminal.
-pub(crate) fn escaped(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for letter in text.chars() {
-        match letter {
-            '"' | '\'' | '\\' => escaped.push(letter),
-            _ => escaped.extend(letter.escape_debug()),
-        }
-    }
-    escaped
-}
-
-/// A name in quotes, with everything escaped that could be mistaken.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("{name:?}")
-}
 
 /// Formats milliseconds for a pipe or a log, as in `29s 700ms`.
 pub(crate) fn format_ms(length_ms: u64) -> String {
@@ -61,12 +44,6 @@ pub(crate) fn shell_word(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_text_of_others_cannot_steer_the_terminal() {
-        assert_eq!(escaped("a\x1b[2Jb\nc\u{202e}d \"é\" \\"), "a\\u{1b}[2Jb\\nc\\u{202e}d \"é\" \\");
-        assert_eq!(quoted("-a\n\"\x1b"), r#""-a\n\"\u{1b}""#);
-    }
 
     #[test]
     fn lengths_carry_units() {

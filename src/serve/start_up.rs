@@ -17,7 +17,7 @@ use tracing::{info, warn};
 
 use super::config::ServeOptions;
 use super::{ASK_TIME_MAX, Addresses, client};
-use crate::output::escaped;
+use crate::output::Reader;
 use crate::system::ServiceManager;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -133,8 +133,9 @@ async fn views(client: &Client) -> Vec<ClusterAnswer> {
 /// Sends these lines, and the status that `systemctl status` shows.
 fn tell(lines: &str, status: &str) {
     static WARNED: Once = Once::new();
+    let status = Reader::Script.escaped(status);
     if let Some(Err(error)) =
-        ServiceManager::from_env().map(|manager| manager.send(&format!("{lines}STATUS={}\n", escaped(status))))
+        ServiceManager::from_env().map(|manager| manager.send(&format!("{lines}STATUS={status}\n")))
     {
         WARNED.call_once(|| warn!(%error, "can't write to NOTIFY_SOCKET, so systemd may go on waiting for this node"));
     }

@@ -15,7 +15,7 @@ use crate::holders::blockers::{SAY_AFTER, waiting_for_pool};
 use crate::holders::file_locks::{self, held_line, unusable};
 use crate::holders::none_is_free;
 use crate::options::Files;
-use crate::output::{Exit, Failure, escaped, quoted, say};
+use crate::output::{Exit, Failure, Reader, quoted, say};
 use crate::system::{mark, unlocks};
 
 /// The longest sleep that [`Waiter::blocker`] allows.
@@ -123,7 +123,7 @@ fn poll_each(waiters: &mut [Waiter]) -> Result<Polled, Failure> {
         }
     }
     let first = refusals.first().filter(|_| refusals.len() == waiters.len());
-    Ok(first.map_or(Polled::Waiting, |busy| Polled::Refused(escaped(&busy.to_string()))))
+    Ok(first.map_or(Polled::Waiting, |busy| Polled::Refused(Reader::of_messages().escaped(&busy.to_string()))))
 }
 
 fn hold(files: &Files, name: &str) -> Option<Hold> {

@@ -12,7 +12,7 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use tokio::time::sleep;
 
 use super::args::ExecArgs;
-use crate::output::{Exit, Failure, escaped, say};
+use crate::output::{Exit, Failure, Reader, say};
 
 /// How often exec checks that the locked files are in place.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -65,7 +65,7 @@ impl HeldFile {
     pub(super) fn check(&mut self) -> bool {
         if !self.is_reported && !self.lock.is_intact() {
             self.is_reported = true;
-            let path = escaped(&self.lock.path().to_string_lossy());
+            let path = Reader::of_messages().escaped(&self.lock.path().to_string_lossy());
             say(&format!(
                 "the lock file {path} or its guard file was removed or replaced: keep cleaners out of that directory, \
                  and lock no file that the command replaces"

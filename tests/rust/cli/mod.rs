@@ -27,6 +27,7 @@ mod keep;
 mod keys;
 mod layout;
 mod member;
+mod names;
 mod newest;
 mod notes;
 mod on_file;
