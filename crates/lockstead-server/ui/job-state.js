@@ -22,6 +22,12 @@ export const PROBLEMS = [
     tone: "warn",
   },
 ];
+/** @type {{ kind: JobProblem | "paused" | "running", label: string, tone?: string }[]} */
+const STATES = [
+  { kind: "paused", label: "Paused" },
+  ...PROBLEMS,
+  { kind: "running", label: "Running", tone: "info" },
+];
 
 /** @type {Record<string, string | undefined>} */
 const FAILURES = {
@@ -36,37 +42,38 @@ export function worstProblem(job) {
 }
 
 /**
- * A badge for each thing that is true of the job. If there is none, the result of its last run.
+ * A badge for each state of the job. If it is in none, the result of its last run.
  * @param {Job} job
+ * @param {Record<string, Child>} [remarks] A few words to put below the badge of each state.
  */
-export function stateBadges(job) {
-  const badges = [
-    job.paused && badge("Paused"),
-    ...PROBLEMS.map(({ kind, label, tone }) => job[kind] && badge(label, tone)),
-    job.running && ending("running"),
-  ].filter(Boolean);
-  if (badges.length > 0) return badges.flatMap((one) => [" ", one]).slice(1);
+export function stateBadges(job, remarks = {}) {
+  const badges = STATES.filter(({ kind }) => job[kind]).map(
+    ({ kind, label, tone }) => [
+      badge(label, tone),
+      remarks[kind] && detail(remarks[kind]),
+    ],
+  );
+  if (badges.length > 0) return spaced(badges);
   return job.last_start.result === "declared"
     ? badge("Not run yet")
     : ending(resultOf(job.last_start));
 }
 
 /**
- * The badges, with a few words for each below them.
+ * The badges, each with a few words below it.
  * @param {Job} job
  * @param {number} now
  */
 export function stateCell(job, now) {
   const { last_start, last_failure, lock_paused, paused } = job;
   const runTime = duration(now - Date.parse(last_start.started_at));
-  const remarks = [
-    paused && text(paused.reason),
-    job.overdue && `by ${overdueBy(job, now)}`,
-    job.failed && last_failure && failure(last_failure),
-    lock_paused && ["lock: ", text(lock_paused.reason)],
-    job.running && [`running for ${runTime}`, onHost(last_start)],
-  ];
-  return [stateBadges(job), remarks.map((words) => words && detail(words))];
+  return stateBadges(job, {
+    paused: paused && text(paused.reason),
+    overdue: job.overdue && `by ${overdueBy(job, now)}`,
+    failed: last_failure && failure(last_failure),
+    lock_paused: lock_paused && text(lock_paused.reason),
+    running: [`for ${runTime}`, onHost(last_start)],
+  });
 }
 
 /**
@@ -109,7 +116,7 @@ export function cause(job, now) {
     lock_paused && pauseCause(lock_paused, now, "Its lock"),
   ].filter(Boolean);
   return sentences.length > 0
-    ? sentences.flatMap((sentence) => [" ", sentence]).slice(1)
+    ? spaced(sentences)
     : pastRun(job, last_start, now);
 }
 
@@ -185,4 +192,9 @@ function failedWith({ exit_code }) {
 /** @param {Run} run */
 function onHost({ host }) {
   return host && [" on ", text(host)];
+}
+
+/** @param {Child[]} parts */
+function spaced(parts) {
+  return parts.flatMap((part) => [" ", part]).slice(1);
 }

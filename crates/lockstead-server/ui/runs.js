@@ -192,7 +192,7 @@ function gapRow(gap) {
     key: first,
     tone: styleOf("missed").tone,
     cells: [
-      none(),
+      h("span", { class: "muted" }, "No run"),
       [ending("missed"), detail(periods(gap))],
       none(),
       none(),

@@ -69,7 +69,7 @@ test("a failed job is still failed while its retry runs", async () => {
     await assertAccessible(page);
 
     await tile(page, "Failed jobs", "1$").click();
-    await row(page, "Jobs", "retry", "exit code 3", "running for").waitFor();
+    await row(page, "Jobs", "retry", /Failedexit code 3 Runningfor/).waitFor();
     assert.equal(new URL(page.url()).hash, "#/jobs?state=failed");
     assert.deepEqual(await badges(rows(page, "Jobs")), ["Failed", "Running"]);
     await tile(page, "All jobs", "1$").waitFor();
