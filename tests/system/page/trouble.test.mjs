@@ -117,7 +117,7 @@ test("trouble is on the first screen, and its cause is one click away", () =>
     await tile(page, "Schedule", String.raw`\* \* \* \* \* \*`).waitFor();
     await row(page, "Runs", "Failed", "cron-7", /:\d\d GMT\+9/).waitFor();
     assert.equal(await page.locator(".timeline rect.bad").count(), 1);
-    await link(page, "Jobs (1 overdue, 1 failed)").waitFor();
+    await link(page, "Jobs (1 overdue, 2 failed)").waitFor();
     await link(page, "Locks (1 deadlock)").waitFor();
     await assertAccessible(page);
 
@@ -180,10 +180,10 @@ test("lists lead with trouble, and their filters and searches are in the URL", (
     await tile(page, "All jobs", 500).waitFor();
     const first = ["zones/sync", "zones/bill", "customers/1000/export"];
     assert.deepEqual((await names(page, "Jobs")).slice(0, 3), first);
-    await tile(page, "Failed", 1).click();
+    await tile(page, "Failed", 2).click();
     await page.reload();
     await link(page, "zones/bill").waitFor();
-    assert.deepEqual(await names(page, "Jobs"), ["zones/bill"]);
+    assert.deepEqual(await names(page, "Jobs"), ["zones/bill", "zones/sync"]);
     await assertAccessible(page);
     await tile(page, "OK", 498).click();
     await page.getByRole("searchbox").fill("1497/EX");
