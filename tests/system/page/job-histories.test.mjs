@@ -231,7 +231,7 @@ async function checkLists(page, jobs) {
   }
 }
 
-/** Fails unless the table has just these jobs, in this order, each with its badges and the reason of its lock's pause. */
+/** Fails unless the table has just these jobs, in order, each with its badges and the reason of its lock's pause. */
 async function checkTable(page, table, jobs) {
   const found = await rows(page, table)
     .filter({ hasText: "jobs/" })

@@ -6,8 +6,8 @@
 // There are two kinds of jobs:
 // - A daily job's latest period began about 12 h ago. So the job is overdue unless it has succeeded in that period, or
 //   is new. Both of its schedules have that period, and no other for some hours.
-// - A fast job has a period in each second. All its runs are some seconds old, so it is overdue unless it is paused. Only
-//   its periods began after the node's start, so only it can have missed periods that the node knows of.
+// - A fast job has a period in each second. All its runs are some seconds old, so it is overdue unless it is paused.
+//   Only its periods began after the node's start, so only it can have missed periods that the node knows of.
 
 export const AGE_MAX = 7;
 
@@ -114,11 +114,14 @@ export class JobModel {
     // After a resume or a declaration, a reset may or may not make a period overdue. The model leaves that out.
     const isSteady = !this.#has("resume") && !this.#has("declare");
     const mayReset = isSteady && !this.isRunning && this.#doneAge < Infinity;
+    // A declaration can't be dated back, so it would make an old run last for days.
+    const mayDeclare =
+      !this.isFast && !(this.isRunning && this.runs.at(-1).age > 0);
     const weighted = [
       [start, !isBlocked && age < this.#doneAge ? 12 : 0],
       [end, this.isRunning ? 12 : 0],
       [{ kind: "reset" }, mayReset ? 3 : 0],
-      [declare, this.isFast ? 0 : 1],
+      [declare, mayDeclare ? 1 : 0],
       this.isPaused ? [{ kind: "resume" }, 4] : [{ kind: "pause" }, 1],
       this.isLockPaused
         ? [{ kind: "resumeLock" }, 4]
