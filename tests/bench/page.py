@@ -16,3 +16,4 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace, work: Path) -> None:
     run_node(HERE / "bench.mjs", options.locks, program=options.program, folder=work)
+    run_node(HERE / "bench-jobs.mjs", program=options.program, folder=work)
