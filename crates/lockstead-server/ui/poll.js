@@ -63,7 +63,8 @@ export async function poll(
   }
   const checks = setInterval(checkAge, CHECK_MS);
   signal.addEventListener("abort", () => clearInterval(checks));
-  document.addEventListener("visibilitychange", checkAge, { signal });
+  for (const event of ["visibilitychange", "resume"])
+    document.addEventListener(event, checkAge, { signal });
 
   while (!signal.aborted) {
     checkAge();

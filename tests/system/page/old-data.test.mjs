@@ -93,7 +93,10 @@ const isNotLive = (page) =>
 
 /** The time in the banner, once it also says `words`. */
 async function lastCurrentTime(page, words) {
-  const text = await banner(page).filter({ hasText: words }).innerText();
+  return timeIn(await banner(page).filter({ hasText: words }).innerText());
+}
+
+function timeIn(text) {
   const time = text.match(/\d{4}-[\d-]+ [\d:]+ UTC/);
   assert.ok(time, `no time in "${text}"`);
   return Date.parse(time[0]);
@@ -250,27 +253,33 @@ test("the time of a long search's results stays in view", async () => {
   });
 });
 
-test("a dead leader's lag is unknown, and stale reads don't count as current", async (t) => {
+test("the lag of a dead leader is unknown", async (t) => {
   const three = await Cluster.start();
   t.after(() => three.stop());
-  await three.acquire("kept");
   const former = await three.leader();
   await three.kill(former);
   await three.cli("acquire", "later", "--ttl", "10m", "--timeout", "60s");
   const { leader } = await three.call("/v1/admin/cluster");
-
   const use = async (page) => {
     const dead = row(page, "Members", `Node ${former}`, "Unreachable");
+    // Its round trip, log sync and clock skew are unknown too.
     await dead.filter({ hasText: /(Unknown){4}/ }).waitFor();
     await row(page, "Members", "this node", /0 entries/).waitFor();
     await assertAccessible(page);
+  };
+  await withPage("#/cluster", use, three.url(leader));
+});
 
-    await go(page, "#/lock?name=kept");
-    await row(page, "Holders").waitFor();
-    await three.kill(three.ids.find((id) => id !== former && id !== leader));
+test("reads without a quorum don't count as current answers", async (t) => {
+  const three = await Cluster.start();
+  t.after(() => three.stop());
+  await three.acquire("kept");
+  const use = async (page) => {
+    await three.kill(2);
+    await three.kill(3);
     const killedAt = Date.now();
-    const time = await lastCurrentTime(page, "own copy");
-    assert.ok(time <= killedAt + 1000);
+    await says(page, "own copy");
+    const ownCopy = await banner(page).innerText();
     await assertAccessible(page);
 
     // A node refuses the stale reads of an API key once it has had no quorum for a minute.
@@ -279,7 +288,9 @@ test("a dead leader's lag is unknown, and stale reads don't count as current", a
     await page.route(/consistency=stale/, (route) =>
       route.fulfill({ status: 503, json }),
     );
-    assert.equal(await lastCurrentTime(page, /No quorum.*is old/), time);
+    const time = await lastCurrentTime(page, /No quorum.*is old/s);
+    assert.ok(time <= killedAt, `${time - killedAt} ms after the kill`);
+    assert.equal(timeIn(ownCopy), time);
 
     // A rate takes two readings, and the third shows that the second was drawn.
     await go(page, "#/cluster");
@@ -288,5 +299,5 @@ test("a dead leader's lag is unknown, and stale reads don't count as current", a
     const grants = page.locator(".chart", { hasText: "Grants" });
     assert.equal(await grants.locator(".legend").innerText(), "latest –");
   };
-  await withPage("#/cluster", use, three.url(leader));
+  await withPage("#/lock?name=kept", use, three.url(1));
 });
