@@ -166,6 +166,7 @@ fn cells(hold: &PastHold) -> [Cell; 8] {
         if has_failed || matches!(hold.why.as_str(), "expired" | "broken") { Tone::Trouble } else { Tone::Plain };
     let by = hold.broken_by.as_ref().map_or_default(|key| format!(" by {}", escaped(key)));
     let mut details = labels::details(hold.owner.as_deref(), hold.key.as_deref(), &labels::for_people(&hold.metadata));
+    details.extend(hold.holder_is_dead.then(|| "freed at once".to_owned()));
     details.extend(hold.period.as_deref().map(|period| format!("period {}", in_seconds(period))));
     [
         ago(&hold.ended_at).into(),

@@ -167,6 +167,9 @@ pub struct PastHold {
     /// The name of the API key with which the lock was broken.
     #[serde(default)]
     pub broken_by: Option<String>,
+    /// True if the break freed the lock at once.
+    #[serde(default)]
+    pub holder_is_dead: bool,
     /// For a run of a scheduled job: when its period began.
     #[serde(default)]
     pub period: Option<String>,
@@ -204,6 +207,7 @@ impl PastHold {
             why,
             reason,
             broken_by: details.broken_by.map(|key| key.as_str().to_owned()),
+            holder_is_dead: past.hold.has_dead_holder(),
             period: details.period.map(rfc3339),
             result: details.result.map(|result| result.as_str().to_owned()),
             exit_code: details.result.and_then(RunResult::exit_code),

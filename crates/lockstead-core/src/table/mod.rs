@@ -146,7 +146,8 @@ impl Table {
                     self.share_texts(&mut hold);
                     let before = self.state(index, hold.clone());
                     let event = Event::of_statement(position, before.as_ref(), hold);
-                    observe(batch.time, event.completed(self.jobs(), end_time, broken_by.take()));
+                    let jobs = before.as_ref().is_none_or(Hold::is_in_use).then(|| self.jobs());
+                    observe(batch.time, event.completed(jobs, end_time, broken_by.take()));
                 }
                 Fact::Renew { fence, ttl, deadline } => {
                     if let Some(hold) = self.renew(fence, ttl, deadline)
@@ -163,7 +164,7 @@ impl Table {
                     let swap = ended_by.take();
                     if let Some(hold) = self.drop_hold(&lock, fence) {
                         let event = Event { swap, ..Event::of_drop(position, hold, reason) };
-                        observe(batch.time, event.completed(self.jobs(), end_time, None).with_result(result));
+                        observe(batch.time, event.completed(Some(self.jobs()), end_time, None).with_result(result));
                     }
                 }
                 Fact::Key(key) => self.residue.keys.put(key),

@@ -163,7 +163,9 @@ impl Model {
             Record::Drop { lock, fence, reason } | Record::ExtendedDrop { lock, fence, reason, .. } => {
                 let hold = self.holds.remove(&lock).expect("a drop of nothing");
                 assert_eq!(hold.fence, fence);
-                assert_eq!(now >= hold.deadline, reason == DropReason::Expired, "{reason:?} at {now:?}: {hold:?}");
+                assert_eq!(hold.has_dead_holder(), reason == DropReason::Broken, "{reason:?}: {hold:?}");
+                let has_expired = now >= hold.deadline && !hold.has_dead_holder();
+                assert_eq!(has_expired, reason == DropReason::Expired, "{reason:?} at {now:?}: {hold:?}");
                 let is_asked_for = is_of_swap || is_of_steps || self.may_end.contains(&fence.0);
                 assert!(reason == DropReason::Expired || is_asked_for, "nobody ended #{fence:?}");
             }
@@ -182,17 +184,15 @@ impl Model {
         }
     }
 
-    /// Nobody else gets the lock before the holder's deadline, and its delay after that.
+    /// Nobody else gets the lock before the holder's deadline, and its delay after that, unless the holder is dead.
     fn cool_down(&mut self, now: LeaseTime, hold: Hold) {
         let before = self.holds.get(&hold.lock).expect("a cooldown of nothing");
-        assert_eq!(
-            (before.fence, &before.cooldown),
-            (hold.fence, &None),
-            "a cooldown of another hold, or a second one"
-        );
+        assert_eq!(before.fence, hold.fence, "a cooldown of another hold");
+        let is_news = hold.break_reason().is_some() && (hold.cooldown != before.cooldown || hold.has_dead_holder());
+        assert!(before.cooldown.is_none() || is_news, "a second cooldown that is no new break");
         let from = if hold.cooldown.as_deref() == Some(&Cooldown::Expired) { now } else { before.deadline };
         assert!(
-            before.deadline <= from && hold.deadline == from.plus_ms(before.delay_ms),
+            before.deadline <= from && hold.deadline == from.plus_ms(before.delay_ms) || hold.has_dead_holder(),
             "{before:?} became {hold:?}"
         );
         assert_eq!((&hold.owner, &hold.request_id, hold.delay_ms), (&before.owner, &None, 0));

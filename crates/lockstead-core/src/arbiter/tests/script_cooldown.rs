@@ -115,7 +115,7 @@ fn a_hold_whose_holder_is_dead_ends_at_once_also_if_it_was_broken_before() {
          5 break M #2
          6 break M #2 dead
          go
-         > log L#1 broken until 23000, L#1 Broken, L#3 until 1000, M#2 broken until 20000, M#2 Broken
+         > log L#1 broken until 0, L#1 Broken, L#3 until 1000, M#2 broken until 20000, M#2 broken until 0, M#2 Broken
          > 4 broke #1 left=0 *
          > 3 granted #3 ttl=1000 left=1000 fresh *
          > 5 broke #2 left=20000 *

@@ -86,7 +86,7 @@ fn a_run_that_fails_expires_or_is_broken_is_one_failure_and_may_be_repeated() {
          > 3 granted #3 ttl=1000 left=1000 fresh waited=1100 *
          8 break J #3 dead
          go
-         > log job J #3/-/#3 done=- Broken, J#3 broken until 2109, J#3 Broken, job J #4/-/#3 done=- Broken, J#4 until 2109
+         > log job J #3/-/#3 done=- Broken, J#3 broken until 0, J#3 Broken, job J #4/-/#3 done=- Broken, J#4 until 2109
          > 8 broke #3 left=0 *
          > 4 granted #4 ttl=1000 left=1000 fresh waited=1100 *
          9 release J #4
@@ -154,7 +154,7 @@ fn mistakes_are_refused_until_an_operator_resets_or_forgets_the_job() {
          14 job J #2 forget
          15 acquire - K period=1
          go
-         > log job J #2/#1/- done=- spans=1, J#2 until 1000, key runner 1, job J #2/#1/#2 done=- Broken spans=1, J#2 broken until 1000, J#2 Broken, forget J, job K #3/-/- done=-, K#3 until 1000
+         > log job J #2/#1/- done=- spans=1, J#2 until 1000, key runner 1, job J #2/#1/#2 done=- Broken spans=1, J#2 broken until 0, J#2 Broken, forget J, job K #3/-/- done=-, K#3 until 1000
          > 10 granted #2 ttl=1000 left=1000 fresh *
          > 11 KeyChanged *
          > 12 broke #2 left=0 *

@@ -46,7 +46,7 @@ fn a_number_outlasts_an_expiry_and_a_break_until_it_is_reset() {
          2 acquire - L seq=5
          3 break L #2 dead
          go
-         > log note K seq=5#1, K#1 until 1000, note L seq=5#2, L#2 until 1000, L#2 broken until 1000, L#2 Broken
+         > log note K seq=5#1, K#1 until 1000, note L seq=5#2, L#2 until 1000, L#2 broken until 0, L#2 Broken
          > 1 granted #1 ttl=1000 left=1000 fresh *
          > 2 granted #2 ttl=1000 left=1000 fresh *
          > 3 broke #2 left=0 *
@@ -148,7 +148,7 @@ fn an_owner_with_a_number_does_not_join_its_hold_that_has_none() {
          3 acquire A K
          4 acquire A K seq=5
          go
-         > log note K seq=5#1, K#1 until 1000, K#1 broken until 1000, K#1 Broken, K#2 until 1000
+         > log note K seq=5#1, K#1 until 1000, K#1 broken until 0, K#1 Broken, K#2 until 1000
          > 1 granted #1 ttl=1000 left=1000 fresh *
          > 2 broke #1 left=0 *
          > 3 granted #2 ttl=1000 left=1000 fresh *

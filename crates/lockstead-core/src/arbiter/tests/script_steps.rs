@@ -407,7 +407,7 @@ fn a_break_of_a_dead_holder_frees_the_lock_under_its_steps() {
          5 acquire B L
          6 step L A renew a
          go
-         > log L#1 released until 1000 [a@1000], L#1 broken until 1000, L#1 Broken, L#2 until 1000
+         > log L#1 released until 1000 [a@1000], L#1 broken until 0, L#1 Broken, L#2 until 1000
          > 3 Released *
          > 4 broke #1 left=0 *
          > 5 granted #2 ttl=1000 left=1000 fresh *

@@ -38,7 +38,7 @@ fn no_step_begins_or_is_renewed_before_an_earlier_break() {
              3 break L #1 dead
              4 step L A {change}
              go
-             > log L#1 broken until 1000, L#1 Broken
+             > log L#1 broken until 0, L#1 Broken
              > 3 broke #1 left=0 *
              > 4 NotHolder"
         ));

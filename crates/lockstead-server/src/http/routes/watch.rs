@@ -67,7 +67,7 @@ pub(super) fn add<N: Node>(routes: &mut Routes<N>) {
                 "name": "deploy/prod", "fence": 42, "owner": null, "key": null, "mode": "exclusive", "names": ["deploy/prod"], "permits": 1,
                 "limit": 1, "metadata": {"host": "ci-3"}, "acquired_at": "2026-11-29T03:00:01.007Z",
                 "ended_at": "2026-11-29T03:12:35.007Z", "held_ms": 754_000, "waited_ms": 0, "why": "released", "reason": null,
-                "broken_by": null, "period": null, "result": null, "exit_code": null,
+                "broken_by": null, "holder_is_dead": false, "period": null, "result": null, "exit_code": null,
             }],
             "has_more": false, "since": "2026-11-20T09:14:52.310Z", "next": null,
         }))
