@@ -1,12 +1,12 @@
 //! Bodies and answers of the calls that declare, pause and resume a scheduled job.
 
 use lockstead_core::jobs::JobSetting;
-use lockstead_core::{BreakReason, LockKey, WallTime};
+use lockstead_core::{LockKey, WallTime};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::OVERDUE_AFTER_MS_MAX;
-use crate::locks::{lock, rfc3339};
+use crate::locks::{lock, reason, rfc3339};
 
 /// Makes a job known before it runs, or gives it a new schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -85,7 +85,7 @@ impl PauseJobBody {
     /// # Errors
     /// The name of the field that is wrong.
     pub fn check(self) -> Result<(LockKey, JobSetting), &'static str> {
-        Ok((lock(&self.name)?, JobSetting::Pause(BreakReason::parse(&self.reason).map_err(|_| "reason")?)))
+        Ok((lock(&self.name)?, JobSetting::Pause(reason(&self.reason)?)))
     }
 }
 

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use lockstead_core::notes::{LockPause, NoteChange, Sequenced};
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{BreakReason, Fence, LockKey};
+use lockstead_core::{Fence, LockKey};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::jobs::PauseBody;
-use crate::locks::{lock, rfc3339};
+use crate::locks::{lock, reason, rfc3339};
 
 /// The longest pause that ends by itself, in milliseconds: ten years.
 pub(crate) const PAUSE_MS_MAX: u64 = 3_650 * 86_400_000;
@@ -41,7 +41,7 @@ impl PauseLockBody {
         if self.for_ms.is_some_and(|ms| !(1..=PAUSE_MS_MAX).contains(&ms)) {
             return Err("for_ms");
         }
-        Ok((lock(&self.name)?, NoteChange::Pause(BreakReason::parse(&self.reason).map_err(|_| "reason")?, self.for_ms)))
+        Ok((lock(&self.name)?, NoteChange::Pause(reason(&self.reason)?, self.for_ms)))
     }
 }
 

@@ -2,14 +2,14 @@
 
 use lockstead_core::insight::{QueueReport, QueueSummary};
 use lockstead_core::units::FENCE_MAX;
-use lockstead_core::{Break, BreakReason, Broken, Fence, LockKey, WaitedFor};
+use lockstead_core::{Break, Broken, Fence, LockKey, WaitedFor};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::holders::names_of;
 use crate::insight::Blocker;
 use crate::jobs::PauseBody;
-use crate::locks::lock;
+use crate::locks::{lock, reason};
 
 /// Breaks a lock: its holder can't renew it any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -40,7 +40,7 @@ impl BreakBody {
         Ok(Break {
             lock: lock(&self.name)?,
             fence: Some(Fence(self.fence)).filter(|fence| (Fence(1)..=FENCE_MAX).contains(fence)).ok_or("fence")?,
-            reason: BreakReason::parse(&self.reason).map_err(|_| "reason")?,
+            reason: reason(&self.reason)?,
             holder_is_dead: self.holder_is_dead,
         })
     }

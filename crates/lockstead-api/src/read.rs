@@ -179,7 +179,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         }
         "sequence" | "use_number" => (ErrorCode::InvalidField, format!("an integer from 0 to {}", FENCE_MAX.0)),
         "for_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {PAUSE_MS_MAX} (milliseconds)")),
-        "reason" => (ErrorCode::InvalidField, BreakReason::ALLOWED.to_owned()),
+        "reason" => (ErrorCode::InvalidField, format!("{}, and not blank", BreakReason::ALLOWED)),
         "holder_is_dead" | "done" | "unless_done" | "continued" | "new_use" | "no_locks_max" => {
             (ErrorCode::InvalidField, "true or false".to_owned())
         }

@@ -41,6 +41,55 @@ fn a_lock_whose_holder_is_dead_is_free_at_once() {
     assert!(next.fence > held.fence && next.received <= broken.received + noise(), "{broken:?}, {next:?}");
 }
 
+#[test]
+fn each_break_has_its_own_entry_in_the_history() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let run = json!({"name": "L", "ttl_ms": 600_000, "schedule": "@yearly"});
+    let held = Held::from(&api.acquire(&run).unwrap());
+    let break_it = |reason: &str, is_dead: bool| {
+        let body = json!({"name": "L", "fence": held.fence, "reason": reason, "holder_is_dead": is_dead});
+        api.post("/v1/admin/locks/break", &body).unwrap()
+    };
+    break_it(" \t\u{3000}", false).must_be(400, "invalid_field");
+    for reason in ["it hangs", "it hangs", "it still hangs"] {
+        assert!(break_it(reason, false).must_be_ok().number("free_in_ms") > 300_000);
+    }
+    assert_eq!(api.get("L").unwrap().body["holders"][0]["cooldown"]["reason"], "it still hangs");
+    break_it("its host is off", true).must_be_ok();
+
+    let history = api.read("/v1/locks/history?name=L").unwrap().must_be_ok();
+    let entries = history.body["holds"].as_array().unwrap().iter();
+    let entries = entries.map(|it| json!([it["fence"], it["why"], it["reason"], it["holder_is_dead"], it["result"]]));
+    let expected = [
+        json!([held.fence, "broken", "its host is off", true, null]),
+        json!([held.fence, "broken", "it still hangs", false, null]),
+        json!([held.fence, "broken", "it hangs", false, "broken"]),
+    ];
+    assert_eq!(entries.collect::<Vec<_>>(), expected);
+    let refusal = api.renew("L", &held.token, 4_000).unwrap().must_be(409, "not_holder");
+    assert_eq!(
+        refusal.body["error"]["ended"]["reason"], "it hangs",
+        "the holder hears of the break that ended its hold"
+    );
+}
+
+#[test]
+fn a_break_during_a_delay_is_in_the_history_and_keeps_the_delay() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let held = Held::from(&api.acquire(&json!({"name": "L", "ttl_ms": 500, "delay_ms": 60_000})).unwrap());
+    eventually("the hold has expired", secs(10), || {
+        (api.get("L").ok()?.body["holders"][0]["cooldown"]["why"] == "expired").then_some(())
+    });
+    let broken = api.break_lock("L", held.fence, false).unwrap().must_be_ok();
+    assert!((30_000..=61_000).contains(&broken.number("free_in_ms")), "{broken:?}");
+    api.acquire(&json!({"name": "L"})).unwrap().must_be(409, "held");
+    let history = api.read("/v1/locks/history?name=L").unwrap().must_be_ok();
+    let endings: Vec<_> = history.body["holds"].as_array().unwrap().iter().map(|entry| &entry["why"]).collect();
+    assert_eq!(endings, ["broken", "expired"]);
+}
+
 /// All that a node has of it is the log, and that is read anew.
 #[test]
 fn a_delay_outlasts_a_restart_of_all_nodes_a_purged_log_and_a_change_of_leader() {
