@@ -71,6 +71,18 @@ fn a_search_looks_at_a_bounded_number_of_names_per_page_and_misses_none() {
 }
 
 #[test]
+fn a_search_looks_at_fewer_names_per_page_if_they_are_not_ascii() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let name = |number: usize| format!("{number:03}/{}", "я".repeat(500));
+    for set in 0..20 {
+        let names: Vec<_> = (0..16).map(|member| name(set * 16 + member)).collect();
+        api.acquire(&json!({"names": names, "ttl_ms": 600_000})).unwrap().must_be_ok();
+    }
+    assert_eq!(pages(&api, "/v1/locks/list?contains=319/%D0%AF", "locks"), [vec![], vec![name(319)]]);
+}
+
+#[test]
 fn jobs_are_listed_and_counted_by_their_state() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);

@@ -15,6 +15,11 @@ impl NameSearch {
         Self { upper_case: text.to_uppercase(), name: String::new() }
     }
 
+    /// The work of [`Self::matches`], in bytes of ASCII. Other letters are looked up in a table.
+    pub(super) fn cost(&self, name: &str) -> usize {
+        if self.upper_case.is_empty() || name.is_ascii() { name.len() } else { 4 * name.len() }
+    }
+
     /// Whether the name contains the text. This takes time in proportion to the name's length.
     pub(super) fn matches(&mut self, name: &str) -> bool {
         if self.upper_case.is_empty() {
