@@ -6,7 +6,8 @@ use lockstead_client::api::ErrorCode;
 use super::text::duration_in_words;
 
 /// The API's fields, and what the user of the command line calls them.
-const NAMES: [(&str, &str); 29] = [
+const NAMES: [(&str, &str); 30] = [
+    ("failed", "--failed"),
     ("ttl_ms", "--ttl"),
     ("wait_ms", "--wait"),
     ("delay_ms", "--delay"),

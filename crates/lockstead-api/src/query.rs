@@ -33,7 +33,7 @@ pub enum Consistency {
     Stale,
 }
 
-/// The query of `GET /v1/locks/get`.
+/// The query of `GET /v1/locks/get` and `GET /v1/jobs/missed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GetQuery {
     /// The lock.
@@ -72,7 +72,7 @@ fn consistency_of(text: Option<&str>) -> Result<Consistency, ErrorBody> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ListOptions {
-    /// Only names that contain this text are listed, whatever the case of their ASCII letters. It may be empty.
+    /// Only names that contain this text are listed, whatever the case of their letters. It may be empty.
     pub contains: String,
     /// How fresh the response must be.
     pub consistency: Consistency,
@@ -150,6 +150,10 @@ pub struct JobsQuery {
     pub overdue_after: Option<Duration>,
     /// Only the jobs in this state.
     pub state: Option<JobState>,
+    /// Only the jobs that have failed, or only the others.
+    pub failed: Option<bool>,
+    /// Only the jobs whose lock is paused, or only the others.
+    pub lock_paused: Option<bool>,
     /// The search text and the consistency.
     pub options: ListOptions,
 }
@@ -160,12 +164,24 @@ impl JobsQuery {
     /// # Errors
     /// What is wrong, as the body of a 400.
     pub fn parse(query: &str) -> Result<Self, ErrorBody> {
-        let [prefix, after, limit, after_ms, state, contains, consistency] =
-            fields(query, ["prefix", "after", "limit", "overdue_after_ms", "state", "contains", "consistency"])?;
+        let known = [
+            "prefix",
+            "after",
+            "limit",
+            "overdue_after_ms",
+            "state",
+            "failed",
+            "lock_paused",
+            "contains",
+            "consistency",
+        ];
+        let [prefix, after, limit, after_ms, state, failed, lock_paused, contains, consistency] = fields(query, known)?;
         Ok(Self {
             page: ListQuery::of(prefix, after, limit)?,
             overdue_after: overdue_after(after_ms)?,
             state: state.as_deref().map(job_state).transpose()?,
+            failed: flag("failed", failed)?,
+            lock_paused: flag("lock_paused", lock_paused)?,
             options: ListOptions::of(contains, consistency.as_deref())?,
         })
     }
@@ -338,8 +354,7 @@ impl WatchQuery {
     pub fn parse(query: &str, last_event_id: Option<String>) -> Result<Self, ErrorBody> {
         let [name, prefix, renewals, after] = fields(query, ["name", "prefix", "renewals", "after"])?;
         let watched = name_or_prefix(name, prefix)?;
-        let has_renewals =
-            renewals.map_or(Ok(false), |said| said.parse().map_err(|_| wrong("renewals", "true or false")))?;
+        let has_renewals = flag("renewals", renewals)?.unwrap_or(false);
         let ids = [("last-event-id", last_event_id), ("after", after)];
         let after = ids.into_iter().find_map(|(field, id)| {
             let id = id.filter(|id| !id.is_empty())?;
@@ -416,6 +431,10 @@ fn fields<const N: usize>(query: &str, known: [&str; N]) -> Result<[Option<Strin
 fn lock_name(name: Option<String>) -> Result<LockName, ErrorBody> {
     let name = name.ok_or_else(|| wrong("name", "given (required)"))?;
     LockName::parse(&name).map_err(|error| wrong("name", error.allowed))
+}
+
+fn flag(field: &str, text: Option<String>) -> Result<Option<bool>, ErrorBody> {
+    text.map(|text| text.parse().map_err(|_| wrong(field, "true or false"))).transpose()
 }
 
 fn listed_max(limit: Option<String>) -> Result<usize, ErrorBody> {

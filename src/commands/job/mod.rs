@@ -1,6 +1,6 @@
 //! `lockstead job`: the records of scheduled jobs.
 
-mod paused_locks;
+mod list;
 mod terminal;
 
 use std::time::Duration;
@@ -10,11 +10,15 @@ use clap::{ArgGroup, Args, Subcommand};
 use lockstead_client::api::{ChangeJobAnswer, JobBody, RunBody, rfc3339};
 use lockstead_client::{CallError, Client, Reply};
 use lockstead_core::units::in_words;
-use serde_json::{Value, json};
+use serde_json::json;
+use tokio::time::timeout;
 
+use self::list::{ListArgs, list};
+use crate::holders::blockers::LOOK_UP_TIME_MAX;
 use crate::holders::labels::result_text;
-use crate::options::{ApiArgs, PrefixArgs, client, duration, hint_at_name, hint_at_prefix, say_filtered, schedule};
-use crate::output::{Exit, Failure, Screen, escaped, fitted, in_seconds, quoted, say, table};
+use crate::holders::notes::pause_line;
+use crate::options::{ApiArgs, client, duration, hint_at_name, hint_at_prefix, say_filtered, schedule};
+use crate::output::{Exit, Failure, Reader, Screen, escaped, in_seconds, quoted, say, table};
 use crate::runtime::{ask, block_on, print};
 
 pub(crate) const AFTER_HELP: &str = "Examples:
@@ -55,33 +59,6 @@ pub(crate) enum JobCommand {
     /// Delete a job's record. Use this for a job that is retired, or moves to another time zone.
     #[command(after_help = CHANGE_EXIT_CODES)]
     Forget(ForgetArgs),
-}
-
-#[derive(Args, Clone, Debug)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    prefix: PrefixArgs,
-    /// Show only overdue jobs. The exit code is 1 if there is one.
-    #[arg(long)]
-    overdue: bool,
-    /// Show only jobs whose last finished run failed, unless they are paused. The exit code is 1 if there is one. With
-    /// --overdue, both kinds are shown.
-    #[arg(long)]
-    failed: bool,
-    #[command(flatten)]
-    read: ReadArgs,
-}
-
-impl ListArgs {
-    fn wants_only_trouble(&self) -> bool {
-        self.overdue || self.failed
-    }
-
-    fn shows(&self, job: &JobBody) -> bool {
-        let is_overdue = self.overdue && job.overdue;
-        let is_failed = self.failed && has_failed(job);
-        !self.wants_only_trouble() || is_overdue || is_failed
-    }
 }
 
 #[derive(Args, Clone, Debug)]
@@ -180,7 +157,7 @@ pub(crate) fn run(command: JobCommand) -> Result<Exit, Failure> {
         }
         JobCommand::Reset(args) => block_on(async {
             change(&args, Client::reset_job, "is reset, and can run again").await?;
-            paused_locks::warn(&client(&args.api.nodes)?, &args.name, [args.name.as_str()]).await;
+            look_for_obstacles(&client(&args.api.nodes)?, &args.name).await;
             Ok(Exit::Done)
         }),
         JobCommand::Forget(ForgetArgs { prefix: Some(prefix), api, .. }) => block_on(forget_all(&prefix, &api)),
@@ -226,64 +203,11 @@ async fn set(
             if first == last { format!("period of {first}") } else { format!("periods from {first} to {last}") };
         say(&format!("the pause excuses the {periods}"));
     }
-    paused_locks::warn(&client, name, [name]).await;
+    look_for_obstacles(&client, name).await;
     if api.json {
         print(&reply.body).await?;
     }
     Ok(Exit::Done)
-}
-
-async fn list(args: &ListArgs) -> Result<Exit, Failure> {
-    let (api, prefix) = (&args.read.api, args.prefix.as_str());
-    let client = client(&api.nodes)?;
-    let (mut jobs, mut raw, mut after) = (Vec::new(), Vec::new(), Some(String::new()));
-    let mut is_filtered = false;
-    while let Some(last) = after {
-        let page = ask(api, client.job_page(prefix, &last, args.read.overdue_after)).await?;
-        if last.is_empty() && page.outcome.jobs.is_empty() {
-            hint_at_prefix(prefix);
-        }
-        // The JSON keeps the fields that only a newer node knows.
-        if let Ok(Value::Array(sent)) = serde_json::from_slice(&page.body).map(|mut page: Value| page["jobs"].take()) {
-            raw.extend(sent.into_iter().zip(&page.outcome.jobs).filter(|(_, job)| args.shows(job)).map(|(raw, _)| raw));
-        }
-        jobs.extend(page.outcome.jobs.into_iter().filter(|job| args.shows(job)));
-        is_filtered |= page.outcome.filtered;
-        after = page.outcome.next;
-    }
-    if is_filtered {
-        say_filtered();
-    }
-    let text = match &jobs[..] {
-        _ if api.json && is_filtered => json!({"jobs": raw, "next": null, "filtered": true}).to_string(),
-        _ if api.json => json!({"jobs": raw, "next": null}).to_string(),
-        [] if args.overdue && args.failed => "no job is overdue or has failed".to_owned(),
-        [] if args.failed => "no job has failed".to_owned(),
-        [] if args.overdue => "no job is overdue".to_owned(),
-        [] if prefix.is_empty() => "no scheduled job has run yet".to_owned(),
-        [] => fitted(&format!("there is no job whose name begins with {}", quoted(prefix))),
-        jobs => Screen::of_stdout().map_or_else(|| overview(jobs), |screen| terminal::overview(screen, jobs)),
-    };
-    print(text.as_bytes()).await?;
-    jobs.iter().for_each(say_schedule_error);
-    paused_locks::warn(&client, prefix, jobs.iter().map(|job| job.name.as_str())).await;
-    Ok(if args.wants_only_trouble() && !jobs.is_empty() { Exit::JobInTrouble } else { Exit::Done })
-}
-
-fn overview(jobs: &[JobBody]) -> String {
-    let headings = ["last success", "last failure", "next run", "state", "job"].map(str::to_owned);
-    let rows = jobs.iter().map(|job| {
-        let [success, failure] =
-            [&job.last_success, &job.last_failure].map(|run| run.as_ref().map(|run| &*run.started_at));
-        [time(success), time(failure), time(next_run(job)), state(job).to_owned(), escaped(&job.name)]
-    });
-    table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
-}
-
-/// The rule of the metric `lockstead_jobs_failed`. A retry that is running doesn't change the result.
-fn has_failed(job: &JobBody) -> bool {
-    let [failure, success] = [&job.last_failure, &job.last_success].map(|run| run.as_ref().map(|run| run.fence));
-    job.paused.is_none() && failure > success
 }
 
 fn state(job: &JobBody) -> &'static str {
@@ -294,7 +218,8 @@ fn state(job: &JobBody) -> &'static str {
         (false, false) if job.paused.is_some() => "paused",
         (false, true) => "running",
         (false, false) if is_declaration(&job.last_start) => "not run yet",
-        (false, false) if has_failed(job) => "failed",
+        (false, false) if job.failed == Some(true) => "failed",
+        (false, false) if job.failed.is_none() && job.last_failure.is_some() => "unknown",
         (false, false) => "ok",
     }
 }
@@ -314,14 +239,25 @@ async fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     let (job, raw) = read(&client, &args.name, args.read.overdue_after, api).await?;
     let text = Screen::of_stdout().map_or_else(|| description(&job), |screen| terminal::description(screen, &job));
     print(&if api.json { raw } else { text.into_bytes() }).await?;
-    say_schedule_error(&job);
-    paused_locks::warn(&client, &job.name, [job.name.as_str()]).await;
+    warn_of_obstacles(&job);
     Ok(Exit::Done)
 }
 
-fn say_schedule_error(job: &JobBody) {
+/// Says what keeps a job from running, beside its own pause.
+fn warn_of_obstacles(job: &JobBody) {
     if let Some(error) = &job.schedule_error {
         say(&format!("{} can't run until its hosts give another schedule: {}", quoted(&job.name), escaped(error)));
+    }
+    if let Some(pause) = &job.lock_paused {
+        let (name, pause) = (quoted(&job.name), pause_line(pause, Reader::of_messages()));
+        say(&format!("warning: the job {name} can't run, because its lock was {pause}. See `lockstead resume`"));
+    }
+}
+
+/// As [`warn_of_obstacles`], after a change, if a node shows the job soon.
+async fn look_for_obstacles(client: &Client, name: &str) {
+    if let Ok(Ok(Reply { outcome: Some(job), .. })) = timeout(LOOK_UP_TIME_MAX, client.job(name, None)).await {
+        warn_of_obstacles(&job);
     }
 }
 

@@ -7,6 +7,7 @@ use super::{is_declaration, next_run, state};
 use crate::holders::labels::result_text;
 use crate::output::{Cell, Column, Screen, Tone, ago, counted, escaped, facts, from_now, in_seconds, listing, quoted};
 
+const LOCK_PAUSED: &str = "lock paused";
 const COLUMNS: [Column; 6] = [
     Column::essential("job"),
     Column::essential("state"),
@@ -25,12 +26,24 @@ pub(super) fn overview(screen: Screen, jobs: &[JobBody]) -> String {
         let [success, failure, next] =
             [started(&job.last_success), started(&job.last_failure), next_run(job).map(from_now)]
                 .map(|text| text.unwrap_or_else(|| "-".to_owned()).into());
-        [Cell::name(&job.name), Cell::new(tone(job), state(job)), success, failure, next, escaped(&job.schedule).into()]
+        [
+            Cell::name(&job.name),
+            Cell::new(tone(job), full_state(job)),
+            success,
+            failure,
+            next,
+            escaped(&job.schedule).into(),
+        ]
     };
     // The totals repeat the trouble, because the top of a long list has scrolled away.
-    let troubles = [(Tone::Trouble, "overdue"), (Tone::Trouble, "failed"), (Tone::Warning, "paused")];
+    let troubles = [
+        (Tone::Trouble, "overdue"),
+        (Tone::Trouble, "failed"),
+        (Tone::Warning, "paused"),
+        (Tone::Warning, LOCK_PAUSED),
+    ];
     let troubles = troubles.into_iter().filter_map(|(tone, word)| {
-        let count = jobs.iter().filter(|job| state(job).starts_with(word)).count();
+        let count = jobs.iter().filter(|job| state_words(job).contains(&word)).count();
         (count > 0).then(|| screen.paint(tone, &format!("{count} {word}")))
     });
     let totals: Vec<_> = [counted(jobs.len(), "job")].into_iter().chain(troubles).collect();
@@ -47,7 +60,7 @@ pub(super) fn description(screen: Screen, job: &JobBody) -> String {
     });
     let last_start = Some(&job.last_start).filter(|run| !is_declaration(run));
     let rows = [
-        ("state", Some(screen.paint(tone(job), state(job)))),
+        ("state", Some(screen.paint(tone(job), &full_state(job)))),
         ("paused", pause),
         ("schedule", Some(escaped(&format!("{} ({})", job.schedule, job.zone)))),
         ("next run", next_run(job).map(moment)),
@@ -62,12 +75,30 @@ pub(super) fn description(screen: Screen, job: &JobBody) -> String {
     format!("{}\n{}", screen.paint(Tone::Heading, &quoted(&job.name)), facts(screen, rows))
 }
 
+/// All that applies to a job. Piped output has one state, which hides a failure behind a retry.
+fn state_words(job: &JobBody) -> Vec<&'static str> {
+    let all = [
+        (job.overdue, "overdue"),
+        (job.failed == Some(true), "failed"),
+        (job.paused.is_some(), "paused"),
+        (job.lock_paused.is_some(), LOCK_PAUSED),
+        (job.running, "running"),
+    ];
+    let words: Vec<_> = all.into_iter().filter_map(|(applies, word)| applies.then_some(word)).collect();
+    if words.is_empty() { vec![state(job)] } else { words }
+}
+
+fn full_state(job: &JobBody) -> String {
+    state_words(job).join(", ")
+}
+
 fn tone(job: &JobBody) -> Tone {
-    match state(job) {
-        _ if job.overdue => Tone::Trouble,
-        "failed" => Tone::Trouble,
-        _ if job.paused.is_some() => Tone::Warning,
-        _ => Tone::Plain,
+    if job.overdue || job.failed == Some(true) {
+        Tone::Trouble
+    } else if job.paused.is_some() || job.lock_paused.is_some() {
+        Tone::Warning
+    } else {
+        Tone::Plain
     }
 }
 

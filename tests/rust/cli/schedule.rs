@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::cli::pty::Terminal;
 use crate::cli::run::{Ran, run};
 use crate::cli::terms::words;
 use crate::harness::api::Api;
@@ -137,6 +138,32 @@ fn failed_jobs_are_listed_by_the_rule_of_their_metric() {
     check("--overdue --failed", &["failed", "late", "retried"]);
     check("--overdue --failed --prefix m", &[]);
     assert_eq!(words(&apis, "job list --failed l").must_exit(0).stdout, "no job has failed\n");
+
+    exec(&apis, &["both", YEARLY, "--overdue-after=0s"], "false").must_exit(1);
+    check("--overdue --failed", &["both", "failed", "late", "retried"]);
+    words(&apis, "pause mended --reason r").must_exit(0);
+    let shown = Terminal::at(&apis).of_width(200).fits("job list", 0);
+    for state in
+        ["overdue, failed ", "failed, running ", "lock paused ", "2 overdue, 3 failed, 1 paused, 1 lock paused"]
+    {
+        assert!(shown.contains(state), "{shown}");
+    }
+}
+
+#[test]
+fn the_list_of_jobs_in_trouble_fetches_no_others() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    // They fill more than one page.
+    let runs = (0..130).map(|number| json!({"acquire": {"name": format!("a/{number}"), "schedule": "@yearly"}}));
+    apis[0].post("/v1/locks/batch", &json!({"operations": runs.collect::<Vec<_>>()})).unwrap().must_be_ok();
+    exec(&apis, &["z", YEARLY], "false").must_exit(1);
+    let listed = words(&apis, "job list --overdue --failed --overdue-after=3650d").must_exit(1).stdout;
+    assert_eq!(listed.lines().count(), 2, "{listed}");
+    let metrics = apis[0].read("/metrics").unwrap().text.clone();
+    let requests =
+        metrics.lines().find(|line| line.starts_with("lockstead_http_requests_total") && line.contains("\"/v1/jobs\""));
+    assert!(requests.unwrap().ends_with(" 2"), "{requests:?}");
 }
 
 #[test]

@@ -25,6 +25,7 @@ mod identity;
 mod insight;
 mod job_room;
 mod job_settings;
+mod job_trouble;
 mod jobs;
 mod key_rights;
 mod late_releases;

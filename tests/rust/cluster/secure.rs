@@ -34,6 +34,7 @@ fn need_of(route: &str) -> Option<(&str, &str)> {
         | "GET /v1/locks/check"
         | "GET /v1/locks/history"
         | "GET /v1/jobs/get"
+        | "GET /v1/jobs/missed"
         | "GET /v1/locks/list"
         | "GET /v1/locks/top"
         | "GET /v1/jobs" => Some(("read", LOCK)),
@@ -105,7 +106,7 @@ fn requests(door: &Door) -> Vec<(String, String, Option<Vec<u8>>)> {
     for (path, methods) in document["paths"].as_object().unwrap() {
         for (method, said) in methods.as_object().unwrap() {
             let query = match path.as_str() {
-                "/v1/locks/get" | "/v1/locks/history" | "/v1/jobs/get" => format!("?name={LOCK}"),
+                "/v1/locks/get" | "/v1/locks/history" | "/v1/jobs/get" | "/v1/jobs/missed" => format!("?name={LOCK}"),
                 "/v1/locks/check" => format!("?name={LOCK}&fence=1"),
                 "/v1/locks/list" | "/v1/locks/top" | "/v1/locks/watch" | "/v1/jobs" => "?prefix=jobs/".to_owned(),
                 _ => String::new(),

@@ -51,7 +51,7 @@ impl<N: Locks> Collector for JobMetrics<N> {
         let Ok(jobs) = self.node.read_now(|table| table.jobs().clone()) else { return Ok(()) };
         let mut judged = self.judge(&jobs, self.node.cluster_time());
         let overdue = judged.iter().filter(|(_, is_overdue)| *is_overdue).count() as u64;
-        let failed = judged.iter().filter(|(job, _)| has_failed(job)).count() as u64;
+        let failed = judged.iter().filter(|(job, _)| job.has_failed()).count() as u64;
         for (name, help, value) in [
             ("jobs", "Records of scheduled jobs, as this node knows.", jobs.count()),
             ("jobs_overdue", "Scheduled jobs that have missed a period.", overdue),
@@ -60,7 +60,7 @@ impl<N: Locks> Collector for JobMetrics<N> {
             encoder.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)?;
         }
         judged.retain(|(job, _)| self.is_named(job));
-        judged.sort_by_key(|(job, is_overdue)| (!is_overdue, !has_failed(job)));
+        judged.sort_by_key(|(job, is_overdue)| (!is_overdue, !job.has_failed()));
         judged.truncate(NAMED_MAX);
         let help = "Whether this scheduled job has missed a period.";
         let mut family = encoder.encode_descriptor("job_overdue", help, None, MetricType::Gauge)?;
@@ -72,7 +72,7 @@ impl<N: Locks> Collector for JobMetrics<N> {
         for (job, _) in &judged {
             family
                 .encode_family(&[("name", label_value(job.lock.name()))])?
-                .encode_gauge(&u64::from(has_failed(job)))?;
+                .encode_gauge(&u64::from(job.has_failed()))?;
         }
         let (name, help) = ("job_last_success_timestamp_seconds", "When the last successful run of this job ended.");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -82,9 +82,4 @@ impl<N: Locks> Collector for JobMetrics<N> {
         }
         Ok(())
     }
-}
-
-/// A retry that is running changes nothing, so that an alert doesn't flap. A pause says that somebody knows.
-fn has_failed(Job { notes, last_success, last_failure, .. }: &Job) -> bool {
-    notes.pause.is_none() && last_failure.as_ref().map(|run| run.fence) > last_success.as_ref().map(|run| run.fence)
 }

@@ -1,0 +1,107 @@
+//! `lockstead job list`. The node decides which jobs are overdue or have failed, and sends only those.
+
+use std::collections::BTreeMap;
+
+use clap::Args;
+use lockstead_client::api::{JOBS_PATH, JobBody, JobCounts, JobPage, LISTED_MAX};
+use lockstead_client::{CallError, Client, Reply};
+use serde_json::{Value, json};
+
+use super::{ReadArgs, next_run, state, terminal, time, warn_of_obstacles};
+use crate::options::{PrefixArgs, client, hint_at_prefix, say_filtered};
+use crate::output::{Exit, Failure, Screen, escaped, fitted, quoted, table};
+use crate::runtime::{ask, print};
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    prefix: PrefixArgs,
+    /// Show only overdue jobs. The exit code is 1 if there is one.
+    #[arg(long)]
+    overdue: bool,
+    /// Show only jobs whose last finished run failed, unless they are paused. The exit code is 1 if there is one. With
+    /// --overdue, both kinds are shown.
+    #[arg(long)]
+    failed: bool,
+    #[command(flatten)]
+    read: ReadArgs,
+}
+
+/// The jobs of all pages, by name.
+#[derive(Default)]
+struct Found {
+    /// With `--json`, each has its raw JSON, which keeps the fields that only a newer node knows.
+    jobs: BTreeMap<String, (JobBody, Value)>,
+    /// Whether any job has the prefix, be it in trouble or not.
+    has_any: bool,
+    is_filtered: bool,
+}
+
+pub(super) async fn list(args: &ListArgs) -> Result<Exit, Failure> {
+    let (api, prefix) = (&args.read.api, args.prefix.as_str());
+    let client = client(&api.nodes)?;
+    let wants_only_trouble = args.overdue || args.failed;
+    let mut found = Found::default();
+    for (is_wanted, filter) in [
+        (args.failed, Some(("failed", "true"))),
+        (args.overdue, Some(("state", "overdue"))),
+        (!wants_only_trouble, None),
+    ] {
+        if is_wanted {
+            ask(api, found.add(&client, args, filter)).await?;
+        }
+    }
+    if !found.has_any {
+        hint_at_prefix(prefix);
+    }
+    if found.is_filtered {
+        say_filtered();
+    }
+    let (jobs, raw): (Vec<_>, Vec<_>) = found.jobs.into_values().unzip();
+    let text = match &jobs[..] {
+        _ if api.json && found.is_filtered => json!({"jobs": raw, "next": null, "filtered": true}).to_string(),
+        _ if api.json => json!({"jobs": raw, "next": null}).to_string(),
+        [] if args.overdue && args.failed => "no job is overdue or has failed".to_owned(),
+        [] if args.failed => "no job has failed".to_owned(),
+        [] if args.overdue => "no job is overdue".to_owned(),
+        [] if prefix.is_empty() => "no scheduled job has run yet".to_owned(),
+        [] => fitted(&format!("there is no job whose name begins with {}", quoted(prefix))),
+        jobs => Screen::of_stdout().map_or_else(|| overview(jobs), |screen| terminal::overview(screen, jobs)),
+    };
+    print(text.as_bytes()).await?;
+    jobs.iter().for_each(warn_of_obstacles);
+    Ok(if wants_only_trouble && !jobs.is_empty() { Exit::JobInTrouble } else { Exit::Done })
+}
+
+impl Found {
+    /// Adds all pages of the jobs that pass `filter`.
+    async fn add(&mut self, client: &Client, args: &ListArgs, filter: Option<(&str, &str)>) -> Result<(), CallError> {
+        let ReadArgs { overdue_after, api } = &args.read;
+        let (limit, overdue_after) = (LISTED_MAX.to_string(), overdue_after.map(|it| it.as_millis().to_string()));
+        let mut after = Some(String::new());
+        while let Some(last) = after {
+            let mut query = vec![("prefix", args.prefix.as_str()), ("after", &last), ("limit", &limit)];
+            query.extend(filter.into_iter().chain(overdue_after.as_deref().map(|ms| ("overdue_after_ms", ms))));
+            let Reply { outcome: page, body, .. } = client.get_from::<JobPage>(JOBS_PATH, &query).await?;
+            self.has_any |= !page.jobs.is_empty() || page.counts.is_some_and(|counts| counts != JobCounts::default());
+            self.is_filtered |= page.filtered;
+            let mut raw: Value = if api.json { serde_json::from_slice(&body).unwrap_or_default() } else { Value::Null };
+            for (at, job) in page.jobs.into_iter().enumerate() {
+                let raw = raw.get_mut("jobs").and_then(|jobs| jobs.get_mut(at)).map_or_default(Value::take);
+                self.jobs.insert(job.name.clone(), (job, raw));
+            }
+            after = page.next;
+        }
+        Ok(())
+    }
+}
+
+fn overview(jobs: &[JobBody]) -> String {
+    let headings = ["last success", "last failure", "next run", "state", "job"].map(str::to_owned);
+    let rows = jobs.iter().map(|job| {
+        let [success, failure] =
+            [&job.last_success, &job.last_failure].map(|run| run.as_ref().map(|run| &*run.started_at));
+        [time(success), time(failure), time(next_run(job)), state(job).to_owned(), escaped(&job.name)]
+    });
+    table(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
+}
