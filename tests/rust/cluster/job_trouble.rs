@@ -6,7 +6,9 @@ use crate::harness::api::Api;
 use crate::harness::clock::{eventually, secs};
 use crate::harness::cluster::Cluster;
 
-const TEN_YEARS_MS: u64 = 3_650 * 86_400_000;
+const HOUR: u64 = 3_600;
+const DAY: u64 = 24 * HOUR;
+const TEN_YEARS_MS: u64 = 3_650 * DAY * 1_000;
 const EACH_SECOND: &str = "* * * * * *";
 
 fn read(api: &Api, path: &str) -> Value {
@@ -115,19 +117,38 @@ fn the_periods_between_two_runs_are_missed_but_not_those_of_a_pause() {
     assert!(gaps(&api).iter().all(|(first, ..)| *first > excused), "{:?} after {resumed}", gaps(&api));
 }
 
+/// Runs the job `J` for the period that a time in January 2020 falls into.
+fn run_at(api: &Api, schedule: &str, day: u64, result: &str) -> u64 {
+    let at = format!("2020-01-{day:02}T00:00:30Z");
+    seconds(&run(api, &json!({"name": "J", "schedule": schedule, "zone": "UTC", "at": at}), result))
+}
+
 #[test]
 fn a_denser_schedule_has_missed_nothing_before_it_was_given() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);
-    run(&api, &json!({"name": "J", "schedule": "@yearly"}), "done");
-    let_seconds_pass(&api);
-    let changed = seconds(&run(&api, &json!({"name": "J", "schedule": EACH_SECOND}), "done"));
-    let_periods_pass(&api, 2);
-    assert_eq!(gaps(&api).iter().map(|(first, ..)| *first).collect::<Vec<_>>(), [changed + 1]);
+    let first = run_at(&api, "@daily", 1, "done");
+    run_at(&api, "@daily", 4, "done");
+    assert_eq!(gaps(&api)[1..], [(first + DAY, first + 2 * DAY, Some(2))]);
+    run_at(&api, "@hourly", 5, "failed");
+    assert_eq!(gaps(&api), []);
+    let changed = run_at(&api, "@hourly", 6, "done");
+    run_at(&api, "@hourly", 7, "done");
+    assert_eq!(gaps(&api)[1..], [(changed + HOUR, changed + 23 * HOUR, Some(23))]);
+    assert_eq!(gaps(&api)[0].2, None, "the years since then are too many periods to count");
 }
 
-/// Waits until at least two whole seconds have passed for the node.
-fn let_seconds_pass(api: &Api) {
-    post(api, "/v1/jobs/declare", &json!({"name": "clock", "schedule": EACH_SECOND, "overdue_after_ms": 2_000}));
-    eventually("time passes", secs(20), || (read(api, "/v1/jobs/get?name=clock")["overdue"] == true).then_some(()));
+#[test]
+fn nothing_is_missed_before_the_runs_that_the_node_reads() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    let first = run_at(&api, "@daily", 1, "done");
+    run_at(&api, "@daily", 2, "done");
+    for _ in 0..29 {
+        run_at(&api, "@daily", 4, "failed");
+    }
+    assert_eq!(gaps(&api)[1..], [(first + 2 * DAY, first + 2 * DAY, Some(1))]);
+    run_at(&api, "@daily", 4, "failed");
+    assert_eq!(gaps(&api)[1..], []);
+    assert_eq!(read(&api, "/v1/jobs/missed?name=J")["since"], "2020-01-04T00:00:00.000Z");
 }

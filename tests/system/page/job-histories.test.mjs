@@ -5,11 +5,10 @@
 import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
 import { after, before, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import { launchBrowser, newContext } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
-import { AGE_MAX, generator, JobModel } from "./job-model.mjs";
+import { generator, JobModel } from "./job-model.mjs";
 import { go, link, rows, tile, withTab } from "./tab.mjs";
 
 const SEED = Number(process.env.LOCKSTEAD_TEST_SEED || randomInt(1e9));
@@ -30,7 +29,9 @@ const WANTED = [
   (job) => job.isLockPaused && job.badges.length === 1,
   (job) => job.isLockPaused && job.isOverdue,
   (job) => job.badges[0] === "Succeeded" && job.results.includes("Failed"),
-  (job) => job.results.some((result) => result.startsWith("Missed")),
+  (job) =>
+    job.hasOneSchedule &&
+    job.results.some((result) => result.startsWith("Missed")),
   (job) => job.steps.some((step) => step.ending === "broken_twice"),
   (job) => new Set(job.steps.flatMap((step) => step.variant ?? [])).size > 1,
   (job) => has(job, "reset"),
@@ -77,10 +78,8 @@ function drawJobs() {
 }
 
 async function playAll(jobs) {
-  // The nodes judge only periods that began after their start. They have all started by now.
-  const latestSecond = Math.ceil(Date.now() / 1000 + AGE_MAX) * 1000;
-  await sleep(latestSecond + FAST_LAG_MS - Date.now());
   const now = Date.now();
+  const latestSecond = Math.floor((now - FAST_LAG_MS) / 1000) * 1000;
   const hour = (hoursAhead) => (new Date(now).getUTCHours() + hoursAhead) % 24;
   const daily = {
     schedules: [`0 ${hour(12)} * * *`, `0 ${hour(10)},${hour(12)} * * *`],
@@ -270,7 +269,8 @@ async function checkJobPage(page, job) {
           : result;
       }),
     );
-  if (job.isFast && cells[0].startsWith("Missed")) cells.shift();
+  if (cells[0]?.startsWith("Missed")) cells.shift();
+  const isModelled = (cell) => job.hasOneSchedule || !cell.startsWith("Missed");
   const shows = async (text) => (await page.getByText(text).count()) > 0;
   assert.deepEqual(
     {
@@ -279,7 +279,7 @@ async function checkJobPage(page, job) {
       hasFailed: await shows(/This job .*has failed\./),
       isLockPaused: await shows(`audit of ${name}`),
       hasNextRun: (await tile(page, "Next run", "–").count()) === 0,
-      results: cells,
+      results: cells.filter(isModelled),
     },
     {
       name,
@@ -287,7 +287,7 @@ async function checkJobPage(page, job) {
       hasFailed,
       isLockPaused,
       hasNextRun: !job.isPaused && !isLockPaused,
-      results,
+      results: results.filter(isModelled),
     },
   );
 }

@@ -7,9 +7,8 @@
 // - A daily job's latest period began about 12 h ago. So the job is overdue unless it has succeeded in that period, or
 //   is new. Both of its schedules have that period, and no other for some hours.
 // - A fast job has a period in each second. All its runs are some seconds old, so it is overdue unless it is paused.
-//   Only its periods began after the node's start, so only it can have missed periods that the node knows of.
 
-export const AGE_MAX = 7;
+const AGE_MAX = 7;
 
 /** The badge of each way in which a run can end. */
 const ENDINGS = {
@@ -63,6 +62,11 @@ export class JobModel {
 
   get isRunning() {
     return this.runs.some((run) => !run.ending);
+  }
+
+  /** The model counts missed periods only by the first schedule. */
+  get hasOneSchedule() {
+    return this.steps.every((step) => !step.variant);
   }
 
   get hasFailed() {
@@ -136,7 +140,7 @@ export class JobModel {
       case "start":
         if (this.steps.length === 0) {
           this.#owesOldPeriod = age > 0;
-          this.#judgedAge = this.isFast ? age : 0;
+          this.#judgedAge = age;
         }
         this.#age = age;
         this.runs.push({ age });

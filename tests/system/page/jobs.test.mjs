@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { after, afterEach, before, beforeEach, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import { launchBrowser, newContext } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
@@ -197,10 +196,7 @@ test("a job whose lock is paused becomes overdue, with the pause as the cause", 
 });
 
 test("missed periods are marked between the runs around them", async () => {
-  // The node judges only periods that began after its own start.
-  const { since } = await cluster.call("/v1/locks/history?name=tick");
-  const first = Math.ceil(Date.parse(since) / 1000 + 1) * 1000;
-  await sleep(Math.max(0, first + 6000 - Date.now()));
+  const first = Math.floor(Date.now() / 1000 - 10) * 1000;
   const at = (second) => time(first + second * 1000);
   for (const second of [0, 5])
     await run("tick", DONE, { schedule: "* * * * * *", at: at(second) });

@@ -17,8 +17,10 @@ const COUNTED_MAX: usize = 25;
 /// `holds` are the latest past holds of the job's lock, the latest first. The history has all since `complete_since`.
 pub(crate) fn periods(job: &Job, holds: &[&PastHold], complete_since: WallTime, now: WallTime) -> MissedPeriods {
     let period_of = |past: &PastHold| past.details.as_ref()?.period;
-    let cut_at = holds.get(HOLDS_MAX - 1).map(|oldest| period_of(oldest).unwrap_or(oldest.ended_at));
-    let since = cut_at.unwrap_or_default().max(complete_since).max(job.steady_since());
+    let complete_since = complete_since.max(holds.get(HOLDS_MAX - 1).map_or_default(|oldest| oldest.ended_at));
+    // Every run after this one is known, however long before its end its period began.
+    let oldest_run = holds.iter().rev().filter(|past| past.ended_at >= complete_since).find_map(|past| period_of(past));
+    let since = oldest_run.unwrap_or(complete_since).min(complete_since).max(job.steady_since());
     let last_start = job.has_started().then_some(job.last_start.period);
     let runs = holds.iter().filter_map(|past| period_of(past)).chain(last_start).collect();
 
