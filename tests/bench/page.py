@@ -1,4 +1,4 @@
-"""Measures the time to the web page's first screen, also with a crowded lock, and what open pages do to renewals.
+"""Measures the time to the web page's first screen, also with a crowded lock or many jobs, and what it does to renewals.
 
 It needs Node.js and Chromium, which `pytest --install tests/system/page` installs.
 """

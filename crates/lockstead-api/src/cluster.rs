@@ -192,7 +192,8 @@ pub struct MemberBody {
     pub last_contact_ms: Option<u64>,
     /// The last log index known to be stored on the member. Only the leader reports this.
     pub matched: Option<u64>,
-    /// How many log entries the member lacks. Only the leader reports this.
+    /// How many log entries the member lacks. Only the leader reports this, and only if the member has answered it since
+    /// its election.
     pub lag: Option<u64>,
 }
 
