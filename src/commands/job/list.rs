@@ -1,4 +1,4 @@
-//! `lockstead job list`. The node decides which jobs are overdue or have failed, and sends only those.
+//! `lockstead job list`. The node decides which jobs are overdue or have failed.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +27,16 @@ pub(crate) struct ListArgs {
     read: ReadArgs,
 }
 
+impl ListArgs {
+    fn wants_only_trouble(&self) -> bool {
+        self.overdue || self.failed
+    }
+
+    fn shows(&self, job: &JobBody) -> bool {
+        !self.wants_only_trouble() || (self.overdue && job.overdue) || (self.failed && job.failed != Some(false))
+    }
+}
+
 /// The jobs of all pages, by name.
 #[derive(Default)]
 struct Found {
@@ -40,17 +50,7 @@ struct Found {
 pub(super) async fn list(args: &ListArgs) -> Result<Exit, Failure> {
     let (api, prefix) = (&args.read.api, args.prefix.as_str());
     let client = client(&api.nodes)?;
-    let wants_only_trouble = args.overdue || args.failed;
-    let mut found = Found::default();
-    for (is_wanted, filter) in [
-        (args.failed, Some(("failed", "true"))),
-        (args.overdue, Some(("state", "overdue"))),
-        (!wants_only_trouble, None),
-    ] {
-        if is_wanted {
-            ask(api, found.add(&client, args, filter)).await?;
-        }
-    }
+    let found = ask(api, find(&client, args)).await?;
     if !found.has_any {
         hint_at_prefix(prefix);
     }
@@ -70,29 +70,46 @@ pub(super) async fn list(args: &ListArgs) -> Result<Exit, Failure> {
     };
     print(text.as_bytes()).await?;
     jobs.iter().for_each(warn_of_obstacles);
-    Ok(if wants_only_trouble && !jobs.is_empty() { Exit::JobInTrouble } else { Exit::Done })
+    Ok(if args.wants_only_trouble() && !jobs.is_empty() { Exit::JobInTrouble } else { Exit::Done })
+}
+
+/// Asks the node for the jobs in trouble. It scans all jobs for each page of those, so if they fill more than one, it is
+/// quicker to fetch all jobs.
+async fn find(client: &Client, args: &ListArgs) -> Result<Found, CallError> {
+    let mut found = Found::default();
+    let filters = [args.failed.then_some(("failed", "true")), args.overdue.then_some(("state", "overdue"))];
+    let mut needs_all = !args.wants_only_trouble();
+    for filter in filters.into_iter().flatten() {
+        needs_all |= found.add_page(client, args, filter).await?.is_some();
+    }
+    let mut after = needs_all.then(String::new);
+    while let Some(last) = after {
+        after = found.add_page(client, args, ("after", &last)).await?;
+    }
+    Ok(found)
 }
 
 impl Found {
-    /// Adds all pages of the jobs that pass `filter`.
-    async fn add(&mut self, client: &Client, args: &ListArgs, filter: Option<(&str, &str)>) -> Result<(), CallError> {
+    /// Adds the page that `field` of the query selects, and returns its `next`.
+    async fn add_page(
+        &mut self,
+        client: &Client,
+        args: &ListArgs,
+        field: (&str, &str),
+    ) -> Result<Option<String>, CallError> {
         let ReadArgs { overdue_after, api } = &args.read;
         let (limit, overdue_after) = (LISTED_MAX.to_string(), overdue_after.map(|it| it.as_millis().to_string()));
-        let mut after = Some(String::new());
-        while let Some(last) = after {
-            let mut query = vec![("prefix", args.prefix.as_str()), ("after", &last), ("limit", &limit)];
-            query.extend(filter.into_iter().chain(overdue_after.as_deref().map(|ms| ("overdue_after_ms", ms))));
-            let Reply { outcome: page, body, .. } = client.get_from::<JobPage>(JOBS_PATH, &query).await?;
-            self.has_any |= !page.jobs.is_empty() || page.counts.is_some_and(|counts| counts != JobCounts::default());
-            self.is_filtered |= page.filtered;
-            let mut raw: Value = if api.json { serde_json::from_slice(&body).unwrap_or_default() } else { Value::Null };
-            for (at, job) in page.jobs.into_iter().enumerate() {
-                let raw = raw.get_mut("jobs").and_then(|jobs| jobs.get_mut(at)).map_or_default(Value::take);
-                self.jobs.insert(job.name.clone(), (job, raw));
-            }
-            after = page.next;
+        let mut query = vec![("prefix", args.prefix.as_str()), ("limit", &limit), field];
+        query.extend(overdue_after.as_deref().map(|ms| ("overdue_after_ms", ms)));
+        let Reply { outcome: page, body, .. } = client.get_from::<JobPage>(JOBS_PATH, &query).await?;
+        self.has_any |= !page.jobs.is_empty() || page.counts.is_some_and(|counts| counts != JobCounts::default());
+        self.is_filtered |= page.filtered;
+        let mut raw: Value = if api.json { serde_json::from_slice(&body).unwrap_or_default() } else { Value::Null };
+        for (at, job) in page.jobs.into_iter().enumerate().filter(|(_, job)| args.shows(job)) {
+            let raw = raw.get_mut("jobs").and_then(|jobs| jobs.get_mut(at)).map_or_default(Value::take);
+            self.jobs.insert(job.name.clone(), (job, raw));
         }
-        Ok(())
+        Ok(page.next)
     }
 }
 

@@ -151,7 +151,7 @@ fn failed_jobs_are_listed_by_the_rule_of_their_metric() {
 }
 
 #[test]
-fn the_list_of_jobs_in_trouble_fetches_no_others() {
+fn a_short_list_of_jobs_in_trouble_fetches_no_others_and_a_long_one_is_whole() {
     let cluster = Cluster::start(1);
     let apis = cluster.apis();
     // They fill more than one page.
@@ -164,6 +164,12 @@ fn the_list_of_jobs_in_trouble_fetches_no_others() {
     let requests =
         metrics.lines().find(|line| line.starts_with("lockstead_http_requests_total") && line.contains("\"/v1/jobs\""));
     assert!(requests.unwrap().ends_with(" 2"), "{requests:?}");
+
+    let all_late = words(&apis, "job list --overdue --overdue-after=0s --json").must_exit(1).stdout;
+    assert_eq!(serde_json::from_str::<Value>(&all_late).unwrap()["jobs"].as_array().unwrap().len(), 131);
+    exec(&apis, &["z", YEARLY], "true").must_exit(0);
+    let late = words(&apis, "job list --overdue --failed --overdue-after=0s").must_exit(1).stdout;
+    assert!(late.lines().count() == 131 && !late.contains(" z\n"), "{late}");
 }
 
 #[test]
