@@ -117,6 +117,18 @@ fn the_periods_between_two_runs_are_missed_but_not_those_of_a_pause() {
     assert!(gaps(&api).iter().all(|(first, ..)| *first > excused), "{:?} after {resumed}", gaps(&api));
 }
 
+#[test]
+fn periods_that_were_missed_under_a_new_schedule_outlast_its_first_success() {
+    let cluster = Cluster::start(1);
+    let api = cluster.api(1);
+    run(&api, &json!({"name": "J", "schedule": "@yearly"}), "done");
+    let job = json!({"name": "J", "schedule": EACH_SECOND});
+    let first = seconds(post(&api, "/v1/jobs/declare", &job)["next_period"].as_str().unwrap());
+    let_periods_pass(&api, 3);
+    let last = seconds(&run(&api, &job, "done")) - 1;
+    assert_eq!(gaps(&api).last(), Some(&(first, last, Some(last - first + 1))));
+}
+
 /// Runs the job `J` for the period that a time in January 2020 falls into.
 fn run_at(api: &Api, schedule: &str, day: u64, result: &str) -> u64 {
     let at = format!("2020-01-{day:02}T00:00:30Z");
