@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::harness::api::Api;
 use crate::harness::clock::{LATE_MAX, eventually, ms, noise, secs};
-use crate::harness::cluster::Cluster;
+use crate::harness::cluster::{Cluster, Setup};
 use crate::harness::gather::{all, client, done};
 use crate::harness::locker::{Held, acquire_at_last, insist, take};
 use crate::harness::scale::scaled_len;
@@ -43,7 +43,7 @@ fn a_lock_whose_holder_is_dead_is_free_at_once() {
 
 #[test]
 fn each_break_has_its_own_entry_in_the_history() {
-    let cluster = Cluster::start(1);
+    let mut cluster = Setup::of(1).with_args(&["--log-locks", "*"]).start();
     let api = cluster.api(1);
     let run = json!({"name": "L", "ttl_ms": 600_000, "schedule": "@yearly"});
     let held = Held::from(&api.acquire(&run).unwrap());
@@ -67,6 +67,8 @@ fn each_break_has_its_own_entry_in_the_history() {
         json!([held.fence, "broken", "it hangs", false, "broken"]),
     ];
     assert_eq!(entries.collect::<Vec<_>>(), expected);
+    let said = "reason=\"its host is off\" holder_is_dead=true";
+    eventually("the log says so", secs(10), || cluster.node(1).output().contains(said).then_some(()));
     let refusal = api.renew("L", &held.token, 4_000).unwrap().must_be(409, "not_holder");
     assert_eq!(
         refusal.body["error"]["ended"]["reason"], "it hangs",
@@ -78,7 +80,8 @@ fn each_break_has_its_own_entry_in_the_history() {
 fn a_break_during_a_delay_is_in_the_history_and_keeps_the_delay() {
     let cluster = Cluster::start(1);
     let api = cluster.api(1);
-    let held = Held::from(&api.acquire(&json!({"name": "L", "ttl_ms": 500, "delay_ms": 60_000})).unwrap());
+    let held =
+        Held::from(&api.acquire(&json!({"name": "L", "owner": "o", "ttl_ms": 500, "delay_ms": 60_000})).unwrap());
     eventually("the hold has expired", secs(10), || {
         (api.get("L").ok()?.body["holders"][0]["cooldown"]["why"] == "expired").then_some(())
     });
@@ -88,6 +91,8 @@ fn a_break_during_a_delay_is_in_the_history_and_keeps_the_delay() {
     let history = api.read("/v1/locks/history?name=L").unwrap().must_be_ok();
     let endings: Vec<_> = history.body["holds"].as_array().unwrap().iter().map(|entry| &entry["why"]).collect();
     assert_eq!(endings, ["broken", "expired"]);
+    let refusal = api.post("/v1/locks/renew", &json!({"name": "L", "owner": "o"})).unwrap().must_be(409, "not_holder");
+    assert_eq!(refusal.body["error"]["ended"]["why"], "expired");
 }
 
 /// All that a node has of it is the log, and that is read anew.

@@ -122,6 +122,7 @@ fn write_lines(hold: &Hold, period: Option<WallTime>, end: Option<&PastHold>, pr
             why = end.map(|end| end.ending.as_str()),
             reason = hold.break_reason().map(BreakReason::as_str),
             broken_by = details.and_then(|details| details.broken_by.as_ref()).map(KeyName::as_str),
+            holder_is_dead = hold.has_dead_holder().then_some(true),
             period,
             result = result.map(RunResult::as_str),
             exit_code = result.and_then(RunResult::exit_code),

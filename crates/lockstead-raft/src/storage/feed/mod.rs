@@ -12,7 +12,7 @@ mod wakers;
 
 use std::sync::Arc;
 
-use lockstead_core::events::{Change, Event, Position, Ring, Watched};
+use lockstead_core::events::{Change, Ending, Event, Position, Ring, Watched};
 use lockstead_core::history::{History, PastHold};
 use lockstead_core::{Hold, LeaseTime, LockKey, RequestId};
 
@@ -161,9 +161,13 @@ impl Feed {
         self.past.history()
     }
 
-    /// The latest past hold of a lock that `is_wanted`. This may read a good part of the history.
+    /// The latest past hold of a lock that `is_wanted`, as it first ended. This may read a good part of the history.
     pub fn last_end(&self, lock: &LockKey, is_wanted: impl Fn(&PastHold) -> bool) -> Option<PastHold> {
-        self.past.latest_of(lock).find(|past| is_wanted(past)).cloned()
+        let mut ends = self.past.latest_of(lock);
+        let last = ends.find(|past| is_wanted(past))?;
+        // Only a break can follow the end of a hold.
+        let earlier = ends.take_while(|past| last.ending == Ending::Broken && past.ended_at >= last.hold.acquired_at);
+        Some(earlier.filter(|past| past.hold.fence == last.hold.fence).last().unwrap_or(last).clone())
     }
 
     /// All past holds as they are now, for work that would keep the table locked for too long.
