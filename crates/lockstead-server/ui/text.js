@@ -14,7 +14,7 @@ const SEPARATOR = String.raw`[\u200c\u3000\u200d](?<=${LETTER}${MARK}*.)(?=${MAR
 /** A combining mark needs a base, or it would be drawn on a quote or an escape. */
 const HIDDEN = String.raw`^ +| +$|(?:^${MARK}|${INVISIBLE})${MARK}*`;
 /** The group has what is escaped. The other matches only skip the exceptions. */
-const SCAN = new RegExp(`${EMOJI}|${SEPARATOR}|(${HIDDEN})`, "gv");
+const SCAN = `${EMOJI}|${SEPARATOR}|(${HIDDEN})`;
 /** Most texts are plain ASCII. They skip the scan, which tries thousands of emoji. */
 const PLAIN = /^(?! )[ -~]*(?<! )$/;
 /** The escapes that the page and the command line write. */
@@ -24,6 +24,12 @@ const WRITTEN_ESCAPE =
 const URLS = /(\bhttps?:\/\/[^\s<>"]*[^\s<>".,;:!?')\]])/giu;
 /** @type {Record<string, string | undefined>} */
 const ESCAPES = { " ": "␣", "\t": "\\t", "\n": "\\n", "\r": "\\r" };
+
+/**
+ * It is compiled on first use, because that would delay the first screen.
+ * @type {RegExp | undefined}
+ */
+let scan;
 
 /**
  * A user's text. It can't reorder its neighbours. Invisible characters, and spaces at its ends, are shown as escapes.
@@ -81,9 +87,10 @@ export function matches(name, part) {
  */
 function split(value) {
   if (PLAIN.test(value)) return [value];
+  scan ??= new RegExp(SCAN, "gv");
   const parts = [];
   let end = 0;
-  for (const { 1: hidden, index } of value.matchAll(SCAN)) {
+  for (const { 1: hidden, index } of value.matchAll(scan)) {
     if (!hidden) continue;
     parts.push(value.slice(end, index), hidden);
     end = index + hidden.length;
