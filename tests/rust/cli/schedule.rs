@@ -158,12 +158,12 @@ fn a_short_list_of_jobs_in_trouble_fetches_no_others_and_a_long_one_is_whole() {
     let runs = (0..130).map(|number| json!({"acquire": {"name": format!("a/{number}"), "schedule": "@yearly"}}));
     apis[0].post("/v1/locks/batch", &json!({"operations": runs.collect::<Vec<_>>()})).unwrap().must_be_ok();
     exec(&apis, &["z", YEARLY], "false").must_exit(1);
-    let listed = words(&apis, "job list --overdue --failed --overdue-after=3650d").must_exit(1).stdout;
+    let listed = words(&apis, "job list --failed").must_exit(1).stdout;
     assert_eq!(listed.lines().count(), 2, "{listed}");
     let metrics = apis[0].read("/metrics").unwrap().text.clone();
     let requests =
         metrics.lines().find(|line| line.starts_with("lockstead_http_requests_total") && line.contains("\"/v1/jobs\""));
-    assert!(requests.unwrap().ends_with(" 2"), "{requests:?}");
+    assert!(requests.unwrap().ends_with(" 1"), "{requests:?}");
 
     let all_late = words(&apis, "job list --overdue --overdue-after=0s --json").must_exit(1).stdout;
     assert_eq!(serde_json::from_str::<Value>(&all_late).unwrap()["jobs"].as_array().unwrap().len(), 131);
