@@ -8,14 +8,15 @@ use lockstead_core::LockName;
 use lockstead_core::events::Watched;
 use lockstead_core::units::in_words;
 use lockstead_server::timetable::parse_time;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::holders::labels::{self, end_reason, result_text};
 use crate::options::{ApiArgs, client, duration, hint_at_name, hint_at_prefix, say_filtered};
 use crate::output::{
-    Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, fitted, in_seconds, listing, quoted, table,
+    Cell, Column, Exit, Failure, Screen, Tone, ago, escaped, fitted, in_seconds, listing, quoted, raw_items, table,
+    with_items,
 };
-use crate::runtime::{ask, block_on, print};
+use crate::runtime::{ask, block_on, print, print_json};
 
 pub(crate) const AFTER_HELP: &str = "\
 Each node keeps as much history as fits into --history-bytes. For a complete record, see --log-locks in `lockstead serve --help`.
@@ -70,7 +71,7 @@ fn parse_since(text: &str) -> Result<SystemTime, String> {
 /// Shows past holds, the latest end first.
 pub(crate) fn run(args: &HistoryArgs) -> Result<Exit, Failure> {
     block_on(async {
-        let (history, json) = read(args).await?;
+        let (history, bodies) = read(args).await?;
         match (&args.name, &args.prefix) {
             (Some(name), _) if history.holds.is_empty() => hint_at_name(name, "history"),
             (_, Some(prefix)) if history.holds.is_empty() => hint_at_prefix(prefix),
@@ -79,13 +80,17 @@ pub(crate) fn run(args: &HistoryArgs) -> Result<Exit, Failure> {
         if history.filtered {
             say_filtered();
         }
-        let text = if args.api.json { json } else { past_holds(args, &history).into_bytes() };
-        print(&text).await.map(|()| Exit::Done)
+        if args.api.json {
+            print_pages(&history, &bodies).await?;
+        } else {
+            print(past_holds(args, &history).as_bytes()).await?;
+        }
+        Ok(Exit::Done)
     })
 }
 
-/// Reads pages up to the limit, and joins them. The JSON keeps the fields that only a newer node knows.
-async fn read(args: &HistoryArgs) -> Result<(LockHistory, Vec<u8>), Failure> {
+/// Reads pages up to the limit, and joins them. It also returns the JSON of each.
+async fn read(args: &HistoryArgs) -> Result<(LockHistory, Vec<Vec<u8>>), Failure> {
     let (client, api) = (client(&args.api.nodes)?, &args.api);
     let limit = args.limit.unwrap_or(if args.since.is_some() { LIMIT_WITH_SINCE } else { LIMIT_DEFAULT });
     let page_limit =
@@ -93,25 +98,32 @@ async fn read(args: &HistoryArgs) -> Result<(LockHistory, Vec<u8>), Failure> {
     let locks = match args.name.as_deref().map(|name| (name, LockName::parse(name))) {
         Some((_, Ok(name))) => Watched::Name(name),
         // The node's refusal is the usual one, with `--json` too.
-        Some((name, Err(_))) => return ask(api, client.history(name, 1)).await.map(|it| (it.outcome, it.body.into())),
+        Some((name, Err(_))) => {
+            return ask(api, client.history(name, 1)).await.map(|it| (it.outcome, vec![it.body.into()]));
+        }
         None => Watched::Prefix(args.prefix.clone().unwrap_or_default()),
     };
     let first = ask(api, client.history_page(&locks, args.since, "", page_limit(0))).await?;
-    let (mut history, mut joined) = (first.outcome, None);
-    while let Some(after) = history.next.take().filter(|_| page_limit(history.holds.len()) > 0) {
+    let (mut history, mut bodies) = (first.outcome, vec![first.body.into()]);
+    while let Some(after) = history.next.clone().filter(|_| page_limit(history.holds.len()) > 0) {
         let page = ask(api, client.history_page(&locks, args.since, &after, page_limit(history.holds.len()))).await?;
-        let as_value = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
-        let (json, mut more) = (joined.get_or_insert_with(|| as_value(&first.body)), as_value(&page.body));
-        if let (Some(holds), Some(more)) = (json["holds"].as_array_mut(), more["holds"].as_array_mut()) {
-            holds.append(more);
-        }
         history.holds.extend(page.outcome.holds);
         (history.has_more, history.next) = (page.outcome.has_more, page.outcome.next);
         history.since = history.since.max(page.outcome.since);
-        (json["has_more"], json["next"]) = (history.has_more.into(), history.next.clone().into());
-        json["since"] = history.since.clone().into();
+        bodies.push(page.body.into());
     }
-    Ok((history, joined.map_or_else(|| first.body.into(), |json| json.to_string().into_bytes())))
+    Ok((history, bodies))
+}
+
+async fn print_pages(history: &LockHistory, bodies: &[Vec<u8>]) -> Result<(), Failure> {
+    let [first, _, ..] = bodies else { return print(&bodies.concat()).await };
+    let mut rest: Map<String, Value> = serde_json::from_slice(first).unwrap_or_default();
+    rest.remove("holds");
+    let mut rest = Value::Object(rest);
+    (rest["has_more"], rest["next"]) = (history.has_more.into(), history.next.clone().into());
+    rest["since"] = history.since.clone().into();
+    let holds: Vec<_> = bodies.iter().flat_map(|body| raw_items(body, "holds")).collect();
+    print_json(&with_items("holds", holds, rest)).await
 }
 
 fn past_holds(args: &HistoryArgs, LockHistory { name, holds, has_more, since, .. }: &LockHistory) -> String {

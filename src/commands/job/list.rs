@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use clap::Args;
 use lockstead_client::api::{JOBS_PATH, JobBody, JobCounts, JobPage, LISTED_MAX};
 use lockstead_client::{CallError, Client, Reply};
-use serde_json::{Value, json};
+use serde_json::json;
+use serde_json::value::RawValue;
 
 use super::{ReadArgs, next_run, state, terminal, time, warn_of_obstacles};
 use crate::options::{PrefixArgs, client, hint_at_prefix, say_filtered};
-use crate::output::{Exit, Failure, Screen, escaped, fitted, quoted, table};
-use crate::runtime::{ask, print};
+use crate::output::{Exit, Failure, Screen, escaped, fitted, quoted, raw_items, table, with_items};
+use crate::runtime::{ask, print, print_json};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ListArgs {
@@ -40,8 +41,8 @@ impl ListArgs {
 /// The jobs of all pages, by name.
 #[derive(Default)]
 struct Found {
-    /// With `--json`, each has its raw JSON, which keeps the fields that only a newer node knows.
-    jobs: BTreeMap<String, (JobBody, Value)>,
+    /// With `--json`, each has its raw JSON.
+    jobs: BTreeMap<String, (JobBody, Option<Box<RawValue>>)>,
     /// Whether any job has the prefix, be it in trouble or not.
     has_any: bool,
     is_filtered: bool,
@@ -58,17 +59,12 @@ pub(super) async fn list(args: &ListArgs) -> Result<Exit, Failure> {
         say_filtered();
     }
     let (jobs, raw): (Vec<_>, Vec<_>) = found.jobs.into_values().unzip();
-    let text = match &jobs[..] {
-        _ if api.json && found.is_filtered => json!({"jobs": raw, "next": null, "filtered": true}).to_string(),
-        _ if api.json => json!({"jobs": raw, "next": null}).to_string(),
-        [] if args.overdue && args.failed => "no job is overdue or has failed".to_owned(),
-        [] if args.failed => "no job has failed".to_owned(),
-        [] if args.overdue => "no job is overdue".to_owned(),
-        [] if prefix.is_empty() => "no scheduled job has run yet".to_owned(),
-        [] => fitted(&format!("there is no job whose name begins with {}", quoted(prefix))),
-        jobs => Screen::of_stdout().map_or_else(|| overview(jobs), |screen| terminal::overview(screen, jobs)),
-    };
-    print(text.as_bytes()).await?;
+    if api.json {
+        let rest = if found.is_filtered { json!({"next": null, "filtered": true}) } else { json!({"next": null}) };
+        print_json(&with_items("jobs", raw, rest)).await?;
+    } else {
+        print(description(args, &jobs).as_bytes()).await?;
+    }
     jobs.iter().for_each(warn_of_obstacles);
     Ok(if args.wants_only_trouble() && !jobs.is_empty() { Exit::JobInTrouble } else { Exit::Done })
 }
@@ -104,12 +100,23 @@ impl Found {
         let Reply { outcome: page, body, .. } = client.get_from::<JobPage>(JOBS_PATH, &query).await?;
         self.has_any |= !page.jobs.is_empty() || page.counts.is_some_and(|counts| counts != JobCounts::default());
         self.is_filtered |= page.filtered;
-        let mut raw: Value = if api.json { serde_json::from_slice(&body).unwrap_or_default() } else { Value::Null };
+        let raw = if api.json { raw_items(&body, "jobs") } else { Vec::new() };
         for (at, job) in page.jobs.into_iter().enumerate().filter(|(_, job)| args.shows(job)) {
-            let raw = raw.get_mut("jobs").and_then(|jobs| jobs.get_mut(at)).map_or_default(Value::take);
-            self.jobs.insert(job.name.clone(), (job, raw));
+            self.jobs.insert(job.name.clone(), (job, raw.get(at).map(|raw| (*raw).to_owned())));
         }
         Ok(page.next)
+    }
+}
+
+fn description(args: &ListArgs, jobs: &[JobBody]) -> String {
+    let prefix = args.prefix.as_str();
+    match jobs {
+        [] if args.overdue && args.failed => "no job is overdue or has failed".to_owned(),
+        [] if args.failed => "no job has failed".to_owned(),
+        [] if args.overdue => "no job is overdue".to_owned(),
+        [] if prefix.is_empty() => "no scheduled job has run yet".to_owned(),
+        [] => fitted(&format!("there is no job whose name begins with {}", quoted(prefix))),
+        jobs => Screen::of_stdout().map_or_else(|| overview(jobs), |screen| terminal::overview(screen, jobs)),
     }
 }
 
