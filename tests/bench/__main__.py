@@ -11,8 +11,9 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.bench import costs, exec_queue, guards, idle, jwts, memory, page, prefixes, redis, waits, watchers
+from tests.bench import costs, exec_queue, features, guards, idle, jwts, memory, page, prefixes, redis, waits, watchers
 from tests.bench.common import RunError, executable
+from tests.bench.libraries import compare as libraries
 from tests.bench.peers import alive, compare, fleet, report, strain
 from tests.support import product
 from tests.support.expect import Unexpected
@@ -26,6 +27,7 @@ BENCHMARKS = {
     "surge": (strain.SURGE, strain.add_surge_options, strain.measure_surges),
     "hand-over": (strain.HAND_OVER, strain.add_hand_over_options, strain.measure_hand_overs),
     "hand-over-java": (strain.JAVA_HAND_OVER, strain.add_java_options, strain.measure_java_hand_overs),
+    "libraries": (libraries.__doc__, libraries.add_options, libraries.run),
     "redis": (redis.__doc__, redis.add_options, redis.run),
     "guards": (guards.__doc__, guards.add_options, guards.run),
     "watchers": (watchers.__doc__, watchers.add_options, watchers.run),
@@ -33,6 +35,7 @@ BENCHMARKS = {
     "waits": (waits.__doc__, waits.add_options, waits.run),
     "prefixes": (prefixes.__doc__, prefixes.add_options, prefixes.run),
     "jwts": (jwts.__doc__, jwts.add_options, jwts.run),
+    "features": (features.__doc__, features.add_options, features.run),
     "exec-queue": (exec_queue.__doc__, exec_queue.add_options, exec_queue.run),
     "idle": (idle.__doc__, idle.add_options, idle.run),
     "memory": (memory.__doc__, memory.add_options, memory.run),
