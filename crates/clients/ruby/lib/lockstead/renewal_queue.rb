@@ -30,9 +30,10 @@ module Lockstead
     # Adds a lease whose renewal is tried again, with a call of its own.
     def add_alone(lease, due) = insert(Entry.new(due, lease, Float::INFINITY))
 
-    # Returns whether the lease was there.
+    # Returns whether the lease was there. The search begins where a regular renewal would be: there may be thousands.
     def delete(lease)
-      index = @entries.rindex { |entry| entry.lease == lease }
+      start = @entries.bsearch_index { |entry| entry.due >= lease.due } || 0
+      index = (start...@entries.size).chain(0...start).find { |place| @entries[place].lease == lease }
       @entries.delete_at(index) if index
       !index.nil?
     end
