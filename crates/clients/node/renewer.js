@@ -107,7 +107,7 @@ class Renewer {
   #wake() {
     this.#wakesAt = Infinity;
     const time = now();
-    for (const lease of this.#deadlines.take(time)) lease.lose("expired");
+    for (const lease of this.#deadlines.peek(time)) lease.lose("expired");
     this.#renewWhatIsDue(time);
   }
 

@@ -2,16 +2,19 @@
 
 "use strict";
 
-/** @template Item */
+// A change moves the later entries of its array, so the queue is cut into chunks.
+const CHUNK_MAX = 256;
+
+/** @template {object} Item */
 class Schedule {
-  /** @type {{ at: number, item: Item }[]} */
-  #entries = [];
-  /** @type {Map<Item, number>} */
-  #times = new Map();
+  /** @type {{ at: number, item: Item, chunk: object[] }[][]} No chunk is empty. */
+  #chunks = [];
+  /** The property in which an item has its entry. A large Map is much slower. */
+  #key = Symbol("entry");
 
   /** When the first item is due. */
   get next() {
-    return this.#entries[0]?.at ?? Infinity;
+    return this.#chunks[0]?.[0].at ?? Infinity;
   }
 
   /**
@@ -22,18 +25,28 @@ class Schedule {
    */
   set(item, at) {
     this.delete(item);
-    this.#entries.splice(this.#countUntil(at), 0, { at, item });
-    this.#times.set(item, at);
+    const index = this.#indexOfChunkFor(at);
+    const chunk = (this.#chunks[index] ??= []);
+    const entry = { at, item, chunk };
+    const place = chunk.findLastIndex((other) => other.at <= at) + 1;
+    chunk.splice(place, 0, entry);
+    /** @type {any} */ (item)[this.#key] = entry;
+    if (chunk.length <= CHUNK_MAX) return;
+    const half = chunk.splice(CHUNK_MAX / 2);
+    for (const moved of half) moved.chunk = half;
+    this.#chunks.splice(index + 1, 0, half);
   }
 
   /** @param {Item} item */
   delete(item) {
-    const at = this.#times.get(item);
-    if (at === undefined) return;
-    let index = this.#countUntil(at) - 1;
-    while (this.#entries[index].item !== item) index -= 1;
-    this.#entries.splice(index, 1);
-    this.#times.delete(item);
+    /** @type {{ chunk: any[] } | undefined} */
+    const entry = /** @type {any} */ (item)[this.#key];
+    if (!entry) return;
+    /** @type {any} */ (item)[this.#key] = undefined;
+    const { chunk } = entry;
+    if (chunk[0] === entry) chunk.shift();
+    else chunk.splice(chunk.indexOf(entry), 1);
+    if (chunk.length === 0) this.#chunks.splice(this.#chunks.indexOf(chunk), 1);
   }
 
   /**
@@ -42,31 +55,25 @@ class Schedule {
    * @param {number} time
    */
   peek(time, countMax = Infinity) {
-    const count = Math.min(this.#countUntil(time), countMax);
-    return this.#entries.slice(0, count).map(({ item }) => item);
-  }
-
-  /**
-   * As `peek`, but removes them.
-   *
-   * @param {number} time
-   */
-  take(time, countMax = Infinity) {
-    const items = this.peek(time, countMax);
-    this.#entries.splice(0, items.length);
-    for (const item of items) this.#times.delete(item);
+    const items = [];
+    for (const chunk of this.#chunks) {
+      for (const { at, item } of chunk) {
+        if (at > time || items.length === countMax) return items;
+        items.push(item);
+      }
+    }
     return items;
   }
 
   /** @param {number} time */
-  #countUntil(time) {
-    let [low, high] = [0, this.#entries.length];
+  #indexOfChunkFor(time) {
+    let [low, high] = [1, this.#chunks.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#entries[middle].at <= time) low = middle + 1;
+      if (this.#chunks[middle][0].at <= time) low = middle + 1;
       else high = middle;
     }
-    return low;
+    return low - 1;
   }
 }
 
