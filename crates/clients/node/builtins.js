@@ -29,4 +29,5 @@ module.exports = {
   performance,
   setImmediate,
   setTimeout,
+  wallNow: Date.now,
 };

@@ -10,6 +10,7 @@ const {
   performance,
   setImmediate,
   setTimeout,
+  wallNow,
 } = require("./builtins.js");
 const { addAbortAction, removeAbortAction } = require("./signals.js");
 
@@ -17,19 +18,33 @@ const { addAbortAction, removeAbortAction } = require("./signals.js");
 const TURNS_MIN = 8;
 // A timer with a longer delay fires at once.
 const TIMER_MAX = 2 ** 31 - 1;
+// Date.now() counts whole milliseconds, so a smaller jump may be rounding.
+const JUMP_MIN = 2;
+// The longest time for which a wall clock that was set back can hide a suspend.
+const UPTIME_AGE_MAX = 100;
 
 let offset = 0;
+let checked = { at: -Infinity, wallLead: 0 };
 
 /**
  * A monotonic clock that also counts while the machine is suspended. On Linux,
  * performance.now() stands still then, and os.uptime() does not. Elsewhere the
  * first goes on as well, and the second counts whole seconds.
+ * os.uptime() reads a file, so a jump of the wall clock tells when to call it.
  */
 function now() {
-  const uptime = process.platform === "linux" ? os.uptime() * 1_000 : 0;
   const running = performance.now();
-  offset = Math.max(offset, uptime - running);
+  const isSteady = Math.abs(wallNow() - running - checked.wallLead) < JUMP_MIN;
+  if (!isSteady || running - checked.at >= UPTIME_AGE_MAX) checkForSuspend();
   return running + offset;
+}
+
+/** Makes `now` count all suspends so far, whatever the wall clock shows. */
+function checkForSuspend() {
+  const at = performance.now();
+  checked = { at, wallLead: wallNow() - at };
+  const uptime = process.platform === "linux" ? os.uptime() * 1_000 : 0;
+  offset = Math.max(offset, uptime - performance.now());
 }
 
 /**
@@ -96,6 +111,7 @@ function endsWithin(work, limit, signal) {
 
 exports.afterReading = afterReading;
 exports.afterTurns = afterTurns;
+exports.checkForSuspend = checkForSuspend;
 exports.endsWithin = endsWithin;
 exports.now = now;
 exports.TIMER_MAX = TIMER_MAX;

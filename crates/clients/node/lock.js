@@ -1,7 +1,7 @@
 "use strict";
 
 const { RELEASE, RENEW } = require("./answers.js");
-const { now } = require("./clock.js");
+const { checkForSuspend, now } = require("./clock.js");
 const { NotHolderError, UnavailableError } = require("./errors.js");
 const { releaseDone } = require("./jobs.js");
 const { keepRefused, longestTtl, TTL_MIN } = require("./keep.js");
@@ -59,6 +59,7 @@ class Lock {
   }
 
   get validFor() {
+    checkForSuspend();
     return this.#lease.validFor;
   }
 
@@ -103,7 +104,7 @@ class Lock {
   async #release({ keep = 0, result } = {}) {
     const lease = this.#lease;
     const { aborted: lost, reason } = this.signal;
-    const { validFor } = this;
+    const { validFor } = lease;
     const left = Math.round(keep - (now() - this.#since));
     lease.isKeepTried = left >= TTL_MIN;
     lease.end();

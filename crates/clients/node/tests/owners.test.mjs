@@ -10,6 +10,7 @@ import {
   never,
   newName,
   node,
+  preloading,
   program,
   proxy,
   refusal,
@@ -63,7 +64,12 @@ describe("guards with one owner", { concurrency: true, ...limit }, () => {
   const onLinux = { skip: process.platform !== "linux" };
   test("a release that was put off ends with a suspend", onLinux, async () => {
     const name = newName();
-    await program(`
+    const wallClock = `
+      const { now } = Date;
+      globalThis.slept = 0;
+      Date.now = () => now() + slept;`;
+    await program(
+      `
       import os from "node:os";
       const [mine, stop] = [${JSON.stringify(mine)}, new AbortController()];
       const first = await client.lock("${name}", mine);
@@ -71,8 +77,11 @@ describe("guards with one owner", { concurrency: true, ...limit }, () => {
       await first.release();
       const { uptime } = os;
       os.uptime = () => uptime() + 600;
+      slept = 600_000;
       stop.abort();
-      await second.catch(() => {});`);
+      await second.catch(() => {});`,
+      preloading(wallClock),
+    );
     assert.ok(await direct.get(name));
   });
 

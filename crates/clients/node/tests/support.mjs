@@ -90,3 +90,9 @@ export function program(code, environment = {}) {
   const env = { ...process.env, ...environment };
   return promisify(execFile)(process.execPath, args, { env, timeout: 100_000 });
 }
+
+/** For `program`: an environment that runs `code` before the client loads. */
+export function preloading(code) {
+  const url = `data:text/javascript,${encodeURIComponent(code)}`;
+  return { NODE_OPTIONS: `--import=${url}` };
+}
