@@ -64,11 +64,16 @@ final class CallerHolds
         $guesses = [];
         $otherGuards = count($this->guards);
         foreach ($this->holds[self::caller()] ?? [] as $id => $hold) {
+            $isGuard = array_key_exists($id, $this->guards);
+            // The list is full, and a check of each further guard would be slow with thousands of locks.
+            if ($isGuard && count($guesses) > self::FENCES_MAX) {
+                continue;
+            }
             // A new fiber may have the object id of one that has ended.
             if (!$hold->isHeldByThisFiber() || $cluster->isOther($hold->cluster)) {
                 continue;
             }
-            if (array_key_exists($id, $this->guards)) {
+            if ($isGuard) {
                 $guesses[$hold->fence] = "{$hold->fence}?";
                 $otherGuards--;
             } else {
