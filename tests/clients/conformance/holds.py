@@ -4,7 +4,6 @@ They need no operations but those of `owners.py`. `with` and `nest` must use the
 "background" too.
 """
 
-from tests.clients.conformance.answers import ACQUIRE
 from tests.clients.conformance.hosts import CROWD, WAITERS_MAX, queue_length, with_a_crowd
 from tests.clients.conformance.overload import BURSTING, needs_many_callers
 from tests.clients.conformance.owners import MINE, needs_two_calls_at_once, note_the_next_grant
@@ -22,15 +21,19 @@ needs_blocks = not_for("java", because="its only block is reentrantLock, which i
 GUESS_THEIR_BLOCKS = "go", "node"
 
 
-def last_list(link: Link) -> dict[str, str]:
-    """The header of the last acquire with a wait, with its items sorted."""
-    request = [request for request in link.asked(ACQUIRE) if request.fields.get("wait_ms")][-1]
-    return {"holds": ",".join(sorted(request.headers.get("lockstead-holds", "?").split(",")))}
+def list_of_a_call(t: Setting, link: Link, client: Driver, held: dict, op: str, **request: object) -> dict[str, str]:
+    """The sorted header of a call that waits for `held`. For a free lock, not every client sends a wait."""
+    earlier = len(link.requests)
+    client.begin(op, **request)
+    waits = eventually("it waits", lambda: [each for each in link.requests[earlier:] if each.fields.get("wait_ms")])
+    t.cluster.release(held)
+    expect(client.answer())
+    return {"holds": ",".join(sorted(waits[0].headers.get("lockstead-holds", "?").split(",")))}
 
 
 def list_of_a_wait(t: Setting, link: Link, client: Driver) -> dict[str, str]:
-    expect(client("with", name=f"{t.lock()}/free", wait=30, work=0))
-    return last_list(link)
+    held = t.cluster.hold(f"{t.lock()}/other")
+    return list_of_a_call(t, link, client, held, "with", name=held["name"], wait=30, work=0)
 
 
 @case
@@ -40,9 +43,11 @@ def a_waiter_states_the_hold_of_its_block_until_that_ends(t: Setting) -> None:
     link = t.link()
     client = t.client(link.url)
     grants = note_the_next_grant(link)
-    expect(client("nest", name=t.lock(), outer=SHARED, inner=SHARED | {"wait": 30}))
+    held = t.cluster.hold(f"{t.lock()}/other")
+    inner = SHARED | {"also": [held["name"]], "wait": 30}
+    stated = list_of_a_call(t, link, client, held, "nest", name=t.lock(), outer=SHARED, inner=inner)
     mark = "?" if t.language in GUESS_THEIR_BLOCKS else ""
-    expect(last_list(link), holds=f"{grants[0]['fence']}{mark}")
+    expect(stated, holds=f"{grants[0]['fence']}{mark}")
     expect(list_of_a_wait(t, link, client), holds="none")
 
 

@@ -1,15 +1,34 @@
 """Cases about waits that outlast one request: they are short polls, which keep their place."""
 
+import json
 import threading
 import time
+from collections.abc import Callable
 
 from tests.clients.conformance.answers import ACQUIRE, CANCEL
-from tests.clients.conformance.registry import case
+from tests.clients.conformance.registry import case, needs_a_lasting_client
+from tests.clients.conformance.setting import Setting
 from tests.support.cluster import Waiter
 from tests.support.expect import FENCE, above, between, eventually, expect
-from tests.support.link import SlowLink
+from tests.support.link import Link, SlowLink
+from tests.support.messages import Request
 
 POLL_MS = 5_000
+# A poll costs these clients a new connection, so their first request only reserves a place in the queue.
+TRY_BEFORE_THEY_WAIT = "php", "php-sockets"
+
+
+def hold_until_the_first_poll(t: Setting, link: Link, lock: str, rule: Callable[[Request], object]) -> None:
+    """Makes every client send a request that waits. The lock is free by the time that `rule` gets that request."""
+    held, first = t.cluster.hold(lock), threading.Lock()
+
+    def free_the_lock(request: Request) -> object:
+        if not request.fields.get("wait_ms") or not first.acquire(blocking=False):
+            return link.forward(request)
+        t.cluster.release(held)
+        return rule(request)
+
+    link.rule = free_the_lock
 
 
 @case
@@ -18,25 +37,44 @@ def a_wait_is_a_row_of_polls_and_only_the_last_one_gives_up_its_place(t):
     held = [t.cluster.hold(lock, mode="shared")["fence"] for _ in range(2)]
     expect(t.client(link.url)("acquire", name=lock, wait=8), error="held", fences=held)
     polls = [request.fields for request in link.asked(ACQUIRE)]
-    expect(polls[0], wait_ms=POLL_MS, continued=True)
-    expect(polls[-1], queued_ms=above(POLL_MS - 1), request_id=polls[0]["request_id"], continued=None)
+    request_id = polls[0]["request_id"]
+    if t.language in TRY_BEFORE_THEY_WAIT:
+        expect(polls[0], wait_ms=0, continued=True)
+        polls = [poll for poll in polls if poll["wait_ms"] or not poll.get("continued")]
+    expect(polls[0], wait_ms=POLL_MS, request_id=request_id, continued=True)
+    expect(polls[-1], queued_ms=above(POLL_MS - 1), request_id=request_id, continued=None)
     # A new client may ask which cluster it is.
     expect({"probes": len(link.asked("/livez"))}, probes=between(0, 3))
 
 
 @case
+@needs_a_lasting_client
+def a_wait_for_a_free_lock_needs_no_new_connection(t: Setting) -> None:
+    link = t.link()
+    client = t.client(link.url)
+    for number in range(20):
+        expect(client("with", name=f"{t.lock()}/{number}", wait=60, work=0), fence=FENCE)
+    if not t.kills:  # Each slow answer may cost a connection.
+        expect({"connections": len(link.clients)}, connections=between(1, 10))
+
+
+@case
 def a_wait_goes_on_soon_if_its_connection_dies_and_its_node_lives(t):
-    link, lock, first = t.link(), t.lock(), threading.Lock()
-
-    def swallow_the_first_poll(request):
-        if request.path == ACQUIRE and first.acquire(blocking=False):
-            return request.never_answer()
-        return link.forward(request)
-
-    link.rule = swallow_the_first_poll
+    link, lock = t.link(), t.lock()
+    hold_until_the_first_poll(t, link, lock, Request.never_answer)
     client = t.client(link.url)
     client.begin("lock", name=lock, wait=600)
     expect(client.answer(within=30), fence=FENCE)
+
+
+@case
+def a_poll_whose_grant_is_lost_gets_the_same_lock_again(t: Setting) -> None:
+    link, lock, lost = t.link(), t.lock(), {}
+    hold_until_the_first_poll(t, link, lock, lambda request: lost.update(json.loads(link.forward(request).body)))
+    taken = t.client(link.url)("lock", name=lock, wait=60)
+    expect(t.cluster.get(lock), fences=[taken["fence"]], waiters=0)
+    if not t.kills:  # Else the lost answer may have been no grant.
+        expect(lost, fence=taken["fence"])
 
 
 @case
@@ -47,7 +85,9 @@ def an_acquire_that_is_answered_is_not_cancelled(t):
         link.requests.clear()
         expect(client("lock", name=lock, guard=str(outcome), wait=0.1), **outcome)
         expect(client("get", name=lock), waiters=0)
-        if len(link.asked(ACQUIRE)) == 1:  # On a busy machine there may be a second copy.
+        continued = [request.fields.get("continued") for request in link.asked(ACQUIRE)]
+        is_try_and_poll = t.language in TRY_BEFORE_THEY_WAIT and continued == [True, None]
+        if len(continued) == 1 or is_try_and_poll:  # On a busy machine there may be a second copy.
             expect({"cancels": len(link.asked(CANCEL))}, cancels=0)
 
 

@@ -9,7 +9,9 @@ import threading
 
 from tests.clients.conformance.answers import ACQUIRE
 from tests.clients.conformance.owners import WARNING
+from tests.clients.conformance.polls import TRY_BEFORE_THEY_WAIT
 from tests.clients.conformance.registry import case, not_for
+from tests.clients.conformance.slow import withhold_answers_to_acquires
 from tests.clients.conformance.terms import expect_refusals, having
 from tests.support.cluster import Waiter
 from tests.support.expect import FENCE, TOKEN, above, containing, expect
@@ -148,16 +150,13 @@ def pools_are_left_as_they_were_by_a_cancelled_wait(t):
 def pools_get_a_lock_back_whose_answer_has_not_come_when_the_call_is_cancelled(t):
     first, second = pool = pool_of(t, 2)
     t.cluster.hold(first)
-    link, withheld = t.link(), []
-
-    def withhold(request, response):
-        withheld.append(response.status)
-        request.never_answer()
-
-    link.spoil_answer_to(ACQUIRE, withhold)
+    link = t.link()
+    withheld = withhold_answers_to_acquires(link)
     expect(t.client(link.url)("cancel", name="guard", any_of=pool, wait=100, after=2), cancelled=True)
     if not t.kills:
-        expect({"withheld": withheld}, withheld=[200])
+        # A request without a wait is followed by a copy after a second.
+        copies = above(0) if t.language in TRY_BEFORE_THEY_WAIT else 1
+        expect({"statuses": sorted(set(withheld)), "copies": len(withheld)}, statuses=[200], copies=copies)
     t.cluster.until_free(second)
 
 

@@ -7,6 +7,9 @@ namespace Lockstead;
 /**
  * The division of a wait into requests. Only an answer shows that a connection is still alive, so they are short.
  *
+ * The first request only reserves a place in the queue. One that waits needs a new connection, which would be most of
+ * the cost of a free lock.
+ *
  * @internal
  */
 final class Polls
@@ -15,21 +18,21 @@ final class Polls
     /** A wait that a node ends at once must not become a busy loop. */
     private const INTERVAL_SECONDS_MIN = 1.0;
 
-    /** Whether another request follows if the newest one finds the lock held. */
+    /** Whether the wait goes on if the newest request finds the lock held. */
     public bool $goesOn = false;
     /** Whether a copy of the current request has asked the leader to keep its place. */
     public bool $isContinued = false;
-    private bool $skipsWait = false;
+    private float $waitMax = 0.0;
     private float $pauseEnds = 0.0;
 
     public function __construct(private readonly float $start, private readonly float $end)
     {
     }
 
-    /** @param bool $skipsWait this request doesn't wait, and is not the last one */
-    public function beginRequest(bool $skipsWait): void
+    public function beginRequest(bool $isFirst): void
     {
-        [$this->isContinued, $this->skipsWait] = [false, $skipsWait];
+        $this->isContinued = false;
+        $this->waitMax = $isFirst ? 0.0 : self::SECONDS_MAX;
     }
 
     /** @return array<string, int|bool> the fields for a copy that begins now */
@@ -37,11 +40,11 @@ final class Polls
     {
         $now = Clock::now();
         $left = max(0.0, $this->end - $now);
-        $wait = $this->skipsWait ? 0.0 : min($left, self::SECONDS_MAX);
-        $this->goesOn = $this->skipsWait || $left > $wait;
+        $wait = min($left, $this->waitMax);
+        $this->goesOn = $left > $wait;
         $this->pauseEnds = $now + min($wait, self::INTERVAL_SECONDS_MIN);
         $fields = ['wait_ms' => Seconds::toMilliseconds($wait), 'queued_ms' => (int) (($now - $this->start) * 1000)];
-        if ($left > $wait) {
+        if ($this->goesOn) {
             $this->isContinued = $fields['continued'] = true;
         }
         return $fields;

@@ -89,6 +89,29 @@ final class InterruptionTest extends TestCase
         }
     }
 
+    /** @dataProvider transports */
+    public function testAnAcquireThatIsInterruptedBeforeItWaitsGivesUpItsPlace(array $php): void
+    {
+        $this->client->acquire($this->name, ttl: 600);
+        foreach (self::HANDLERS as $handler) {
+            $proxy = new Proxy();
+            $code = self::onSignal($handler) . '$client->lock($name, wait: 60);';
+            $program = new Program($php, $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+            $places = [];
+            $proxy->swallows = function (string $request) use ($program, &$places): bool {
+                $isPoll = str_contains($request, '"wait_ms":5000');
+                if ($isPoll) {
+                    $places[] = count($this->client->get($this->name)['waiters']);
+                    $program->signal(SIGTERM);
+                }
+                return $isPoll;
+            };
+            $proxy->serve($program);
+            $places[] = count($this->client->get($this->name)['waiters']);
+            self::assertSame([1, 0], $places, $handler);
+        }
+    }
+
     public function testAnAcquireThatIsInterruptedRightAfterItsWriteIsGivenBack(): void
     {
         // The client finds this function before the global one.

@@ -32,6 +32,36 @@ final class LockTest extends TestCase
         self::assertNull($this->client->get($this->name));
     }
 
+    public function testAnAcquireDoesNotCheckEachLockThatItsCallerHolds(): void
+    {
+        require_once __DIR__ . '/Program.php';
+        // The client finds this function before the global one.
+        $clock = 'namespace Lockstead; function hrtime($asNumber) { $GLOBALS["reads"]++; return \hrtime($asNumber); }';
+        $program = new Program([], $this->name, "\$reads = 0; eval('$clock');" . '
+            $locks = array_map(fn (int $number) => $client->lock("$name/$number", ttl: 600), range(1, 300));
+            $reads = 0;
+            $client->with($name, fn () => null, wait: 60);
+            echo $reads;
+        ');
+        self::assertThat((int) $program->said(), self::logicalAnd(self::greaterThan(0), self::lessThan(300)));
+    }
+
+    public function testAWaitThatIsOverBeforeItsFirstRequestIsRefusedOnce(): void
+    {
+        require_once __DIR__ . '/Program.php';
+        require_once __DIR__ . '/Proxy.php';
+        $this->client->acquire($this->name, ttl: 600);
+        $code = 'try { $client->lock($name, wait: 1e-6); } catch (Lockstead\HeldException) { echo "held"; }';
+        $proxy = new Proxy();
+        $program = new Program([], $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+        $refusals = 0;
+        $said = $proxy->serve($program, function (string $request, string $answer) use (&$refusals): string {
+            $refusals += (int) str_starts_with($request, 'POST /v1/locks/acquire');
+            return $answer;
+        });
+        self::assertSame(['held', 1], [$said, $refusals]);
+    }
+
     public function testAKeepThatIsOverReleasesTheLock(): void
     {
         $this->client->lock($this->name)->keep(-0.5);
