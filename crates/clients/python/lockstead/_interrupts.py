@@ -13,6 +13,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
+from contextlib import suppress
 from types import CodeType, FrameType
 
 from . import _green
@@ -66,31 +67,27 @@ def is_entering_with(frame: FrameType) -> bool:
     return next((each for each in instructions if each not in ENTERING), None) == WITH
 
 
-def start_thread(name: str, work: Callable[[], None]) -> None:
-    """Starts a real daemon thread, or raises `RuntimeError`.
+def start_thread(name: str | None, work: Callable[[], None]) -> None:
+    """Starts a real daemon thread, or raises `RuntimeError`. `threading` knows of it only if it has a name.
 
     An exception in the middle of `Thread.start` breaks the new thread. So a bare thread calls it, where no handler runs.
     """
+    start_bare = _green.original(_thread, "start_new_thread")
+    started = _green.original(_thread, "allocate_lock")()
+    started.acquire()
 
     def run() -> None:
         _green.enter_background()
         work()
 
-    start_bare = _green.original(_thread, "start_new_thread")
-    if start_bare is not _thread.start_new_thread:  # A patched `Thread` would be a greenlet.
-        start_bare(run, ())
-        return
-    started = threading.Lock()
-    started.acquire()
-
     def start() -> None:
-        try:
-            threading.Thread(target=run, name=name, daemon=True).start()
-        except RuntimeError, MemoryError:
-            started.release()
-            run()
-        else:
-            started.release()
+        if name and start_bare is _thread.start_new_thread:  # A patched `Thread` would be a greenlet.
+            with suppress(RuntimeError, MemoryError):
+                threading.Thread(target=run, name=name, daemon=True).start()
+                started.release()
+                return
+        started.release()
+        run()
 
     start_bare(start, ())
     started.acquire(timeout=1.0)

@@ -17,7 +17,7 @@ from ._answers import RENEW, as_error
 from ._ask import ANSWER_MAX, SLOW, Ask, Budget
 from ._cluster import Cluster
 from ._hold import Hold
-from ._steps import Steps, Wait, now
+from ._steps import NAP_MAX, Steps, Wait, now
 from .errors import Error, NotHolder, Refused, Unavailable
 
 # Renewals and batches under way. Slow ones count only for the second limit, so that they don't hold up the others.
@@ -61,6 +61,12 @@ class Renewer:
         self._warned = -math.inf
         # After an unexpected exception, a lock may be neither in the queue nor in a job.
         self._needs_rebuild = False
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether the next `step` would find nothing to do. Any thread may ask."""
+        items = [*self.inbox.copy(), *self._holds.copy(), *self._jobs]
+        return all(isinstance(item, Hold) and not item.is_active for item in items)
 
     def step(self, ready: Container[int]) -> Wait | None:
         """Does what can be done now, given the sockets that are ready. Returns None if nothing is left to do.
@@ -250,6 +256,11 @@ class Renewer:
                 until = min(until, job.hold.deadline)
                 self._warn(job.hold)
         return Wait(until, [socket for job in self._jobs for socket in job.wait.sockets])
+
+
+def is_urgent(work: Hold | Steps[None]) -> bool:
+    """Whether a renewer has to be woken for this item of its inbox. Most locks can wait for the end of its nap."""
+    return not isinstance(work, Hold) or _due(work) < now() + NAP_MAX
 
 
 def _due(hold: Hold) -> float:

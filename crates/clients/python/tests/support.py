@@ -27,6 +27,11 @@ def eventually(condition: Callable[[], object]) -> None:
         time.sleep(0.01)
 
 
+def running_threads() -> set[int]:
+    """Also those of which `threading` doesn't know."""
+    return set(sys._current_frames())
+
+
 def program(code: str, name: str, first: str = "") -> subprocess.Popen[str]:
     """Starts a program that has a `client` and the `name` of a lock. `first` comes before its imports."""
     head = f"{first}\nimport asyncio, functools, os, signal, sys, time, lockstead\nname = {name!r}\n"

@@ -52,9 +52,9 @@ def test_the_locks_of_a_batch_that_could_not_be_built_are_renewed(proxy, name, m
     assert failed.is_set()
 
 
-def test_a_lock_is_renewed_if_there_was_no_memory_for_a_named_thread(proxy, name, monkeypatch):
-    failed = fail_once(monkeypatch, threading.Thread, "start", lambda thread: thread.name == "lockstead-renewer")
-    expect_renewal(lasting(proxy).lock(name, ttl=80))
+def test_a_host_is_looked_up_if_there_was_no_memory_for_a_named_thread(proxy, name, monkeypatch):
+    failed = fail_once(monkeypatch, threading.Thread, "start", lambda thread: thread.name == "lockstead-lookup")
+    assert lockstead.Client(f"localhost:{proxy.server_port}", timeout=PATIENCE).get(name) is None
     assert failed.is_set()
 
 

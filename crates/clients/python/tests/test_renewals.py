@@ -4,11 +4,10 @@ import asyncio
 import gc
 import json
 import logging
-import threading
 import time
 
 import pytest
-from support import PATIENCE, eventually, forward, response
+from support import PATIENCE, eventually, forward, response, running_threads
 
 import lockstead
 
@@ -27,12 +26,12 @@ def lasting(proxy, change=lambda asked, said: said.whole()):
 
 
 def test_many_locks_need_one_thread_and_it_ends_with_them(client, name):
-    before = set(threading.enumerate())
+    before = running_threads()
     locks = [client.lock(f"{name}/{number}", ttl=3600) for number in range(50)]
-    eventually(lambda: len(set(threading.enumerate()) - before) == 1)
+    eventually(lambda: len(running_threads() - before) == 1)
     for lock in locks:
         lock.release()
-    eventually(lambda: not set(threading.enumerate()) - before)
+    eventually(lambda: not running_threads() - before)
 
 
 def test_stuck_renewals_do_not_hold_up_another(proxy, name, caplog):
