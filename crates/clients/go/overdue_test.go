@@ -94,7 +94,7 @@ func TestBacklogGoesInBatchesDespiteTheirPause(t *testing.T) {
 	t.Cleanup(server.Close)
 	r := backlog(t, server.URL, count)
 	r.client.nodes.given[0].health.batchFailedAt = now() - 1
-	go r.run()
+	r.step()
 	if <-ctx.Done(); renewed.Load() <= count-batchOperationsMax {
 		t.Errorf("batches have renewed %d of %d", renewed.Load(), count)
 	}

@@ -17,17 +17,16 @@ const (
 	warningGap = 10 * time.Second
 )
 
-// renewer renews all locks of a client, and ends those that have expired. It has one goroutine while there are locks,
-// and one more for each renewal or batch in flight. The first one never waits for the network, so a loss is signalled
-// on time.
+// renewer renews all locks of a client, and ends those that have expired. It has one timer while there are locks, and a
+// goroutine for each renewal or batch in flight. So a lock that is released before its first renewal starts no goroutine.
+// The timer's steps never wait for the network, so a loss is signalled on time.
 type renewer struct {
 	client *Client
-	wake   chan struct{} // with room for one signal
 
 	mu sync.Mutex
 	schedule
-	isRunning bool
-	wakeAt    time.Duration // when the goroutine looks at the schedule without a signal
+	timer     *time.Timer   // of the next step, or nil without locks
+	stepAt    time.Duration // when the timer fires at the latest
 	inFlight  int
 	scoutedAt time.Duration
 	trouble   string // of any renewal since the last success
@@ -36,7 +35,7 @@ type renewer struct {
 }
 
 func newRenewer(c *Client) *renewer {
-	return &renewer{client: c, wake: make(chan struct{}, 1), schedule: newSchedule()}
+	return &renewer{client: c, schedule: newSchedule()}
 }
 
 // add renews a hold from now on.
@@ -47,11 +46,7 @@ func (r *renewer) add(h *hold, deadline time.Duration) {
 		processGuards.Add(1)
 	}
 	r.prolong(h, deadline, 0)
-	if !r.isRunning {
-		r.isRunning = true
-		go r.run()
-	}
-	r.signalIfEarlier()
+	r.planStepIfEarlier()
 }
 
 // remove ends a hold for this program, and returns for how long it was still valid. It fails if the lock was lost.
@@ -101,25 +96,8 @@ func (r *renewer) noteBareRelease(h *hold) {
 	}
 }
 
-func (r *renewer) run() {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	for {
-		wakeAt, goesOn := r.step()
-		if !goesOn {
-			return
-		}
-		// Timers stand still while the machine is suspended, so look at the clock once a second.
-		timer.Reset(min(wakeAt-now(), time.Second))
-		select {
-		case <-timer.C:
-		case <-r.wake:
-		}
-	}
-}
-
-// step does what is due. It returns when to call it again, or false if no lock is left.
-func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
+// step does what is due, and plans the next step.
+func (r *renewer) step() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at := now()
@@ -141,8 +119,7 @@ func (r *renewer) step() (wakeAt time.Duration, goesOn bool) {
 		ctx, h.stopRenewal = context.WithCancel(context.Background())
 		go r.renew(ctx, h, grace<<min(h.failedTurns, 2), h.failedNode, r.inFlight < briskMax)
 	}
-	r.wakeAt, r.isRunning = r.nextStep(), r.deadlines.len > 0
-	return r.wakeAt, r.isRunning
+	r.planStep(r.nextStep())
 }
 
 // renew renews one hold. After its turn the hold goes to the back of the queue, so that stuck renewals make room for
@@ -227,7 +204,7 @@ func (r *renewer) prolong(h *hold, deadline, notBefore time.Duration) {
 	}
 }
 
-// check returns for how long a hold is valid. It notices an expiry even before the goroutine of the renewer does.
+// check returns for how long a hold is valid. It notices an expiry even before the next step does.
 func (r *renewer) check(h *hold) time.Duration { return r.checkAt(h, now()) }
 
 func (r *renewer) checkAt(h *hold, at time.Duration) time.Duration {
@@ -272,14 +249,14 @@ func (r *renewer) drop(h *hold, cause error) {
 		h.stopRenewal()
 	}
 	if r.deadlines.len == 0 {
-		r.signal()
+		r.planStep(Forever)
 	}
 }
 
 // endRequest makes room for another renewal or batch.
 func (r *renewer) endRequest() {
 	r.inFlight--
-	r.signal()
+	r.planStep(now())
 }
 
 // nextStep is when a hold expires, or is due and has room.
@@ -290,15 +267,21 @@ func (r *renewer) nextStep() time.Duration {
 	return r.deadlines.earliest()
 }
 
-func (r *renewer) signalIfEarlier() {
-	if r.nextStep() < r.wakeAt {
-		r.signal()
+func (r *renewer) planStepIfEarlier() {
+	if at := r.nextStep(); r.timer == nil || at < r.stepAt {
+		r.planStep(at)
 	}
 }
 
-func (r *renewer) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
+// planStep replaces the timer. Without locks it leaves none, since a timer must not leave a bubble of testing/synctest.
+func (r *renewer) planStep(at time.Duration) {
+	if r.timer != nil {
+		r.timer.Stop()
+	}
+	r.timer = nil
+	r.stepAt = at
+	if r.deadlines.len > 0 {
+		// Timers stand still while the machine is suspended, so look at the clock once a second.
+		r.timer = time.AfterFunc(min(at-now(), time.Second), r.step)
 	}
 }

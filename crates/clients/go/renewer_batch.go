@@ -145,7 +145,7 @@ func (r *renewer) needs(b *renewalBatch) bool {
 func (r *renewer) settle(b *renewalBatch, sent time.Duration) (undecided *renewal) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer r.signalIfEarlier()
+	defer r.planStepIfEarlier()
 	at := now()
 	for i := range b.renewals {
 		switch m := &b.renewals[i]; {
@@ -192,7 +192,7 @@ func (r *renewer) handOver(b *renewalBatch, mayBatch func(*renewal) bool) {
 		return
 	}
 	// The room stays taken meanwhile. Otherwise a whole backlog would be sent in each pause, only to fail.
-	r.signal()
+	r.planStep(at)
 	time.AfterFunc(pause, func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()

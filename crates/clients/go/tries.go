@@ -285,7 +285,7 @@ func (t *tries) begin(ctx context.Context, n *node, greets bool) *try {
 			patience = grace
 		}
 		go func() {
-			t.client.sendWaiting(x.context(), &x.exchange, patience)
+			t.client.sendWaiting(x, patience)
 			x.end()
 		}()
 	case t.mayCombine && !greets:

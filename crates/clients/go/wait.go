@@ -55,11 +55,10 @@ func (t *tries) noteConnection(x *try) {
 }
 
 // sendWaiting is send for a request that waits for a lock. It is abandoned if its answer is later than patience allows.
-func (c *Client) sendWaiting(ctx context.Context, x *exchange, patience time.Duration) {
-	ctx, cancel := context.WithTimeoutCause(ctx, x.wait+patience, errAbandoned)
-	defer cancel()
-	ctx, abandon := context.WithCancelCause(ctx)
-	defer abandon(nil)
+func (c *Client) sendWaiting(x *try, patience time.Duration) {
+	ctx, abandon := x.contextAndCancel()
+	late := time.AfterFunc(x.wait+patience, func() { abandon(errAbandoned) }) // cheaper than a second context
+	defer late.Stop()
 	// A node that takes no connection is left without sitting out the wait.
 	connecting := time.AfterFunc(time.Second+patience, func() {
 		if !x.isConnected.Load() {
@@ -67,7 +66,7 @@ func (c *Client) sendWaiting(ctx context.Context, x *exchange, patience time.Dur
 		}
 	})
 	defer connecting.Stop()
-	c.send(ctx, x)
+	c.send(ctx, &x.exchange)
 	if x.isAbandoned = x.err != nil && context.Cause(ctx) == errAbandoned; x.isAbandoned {
 		// Behind one address, the idle connections may lead to the same dead host.
 		x.node.closeIdle()

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"runtime"
+	"runtime/pprof"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,6 +22,30 @@ func TestIdleLocksShareAGoroutineAndAConnection(t *testing.T) {
 	if more := runtime.NumGoroutine() - before; more > 50 || node.connections.Load() > 20 {
 		t.Errorf("%d goroutines and %d connections", more, node.connections.Load())
 	}
+}
+
+// It looks at the goroutines of the process, so it isn't parallel.
+func TestLockStartsNoGoroutineBeforeItsFirstRenewal(t *testing.T) {
+	client := connect(t, serve(t, newCluster().answer).URL)
+	defer take(t, client, "a", lockstead.Options{TTL: time.Hour}).Release()
+	var stacks strings.Builder
+	if err := pprof.Lookup("goroutine").WriteTo(&stacks, 2); err != nil {
+		t.Fatal(err)
+	}
+	if strings.Contains(stacks.String(), "created by lockstead.(*renewer).add") {
+		t.Error("the renewer has a goroutine:\n", stacks.String())
+	}
+}
+
+func TestLockIsRenewedAfterTheClientHadNone(t *testing.T) {
+	t.Parallel()
+	table := newCluster()
+	client := connect(t, serve(t, table.answer).URL)
+	if err := take(t, client, "first", lockstead.Options{TTL: time.Hour}).Release(); err != nil {
+		t.Fatal(err)
+	}
+	defer take(t, client, "second", lockstead.Options{TTL: 8 * time.Second}).Release()
+	eventually(t, "the lock is renewed twice", func() bool { return table.count("renew") >= 2 })
 }
 
 func TestLossIsSignalledWhileAllRenewalsAreStuck(t *testing.T) {
