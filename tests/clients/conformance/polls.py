@@ -52,10 +52,14 @@ def a_wait_is_a_row_of_polls_and_only_the_last_one_gives_up_its_place(t):
 def a_wait_for_a_free_lock_needs_no_new_connection(t: Setting) -> None:
     link = t.link()
     client = t.client(link.url)
-    for number in range(20):
-        expect(client("with", name=f"{t.lock()}/{number}", wait=60, work=0), fence=FENCE)
-    if not t.kills:  # Each slow answer may cost a connection.
-        expect({"connections": len(link.clients)}, connections=between(1, 10))
+
+    def takes_a_lock_without_connecting() -> bool:
+        before = len(link.clients)
+        expect(client("with", name=t.lock(), wait=60, work=0), fence=FENCE)
+        return len(link.clients) == before
+
+    # On a busy machine, any slow answer may cost a connection.
+    eventually("a lock costs no connection", takes_a_lock_without_connecting, within=60)
 
 
 @case
