@@ -1,5 +1,7 @@
 //! acquire, release, renew, get, status.
 
+use serde_json::{Value, json};
+
 use crate::cli::run::{lockstead, run, run_with};
 use crate::harness::clock::{noise, now, secs};
 use crate::harness::cluster::{Cluster, Setup};
@@ -203,9 +205,31 @@ fn a_lock_that_hangs_is_found_and_broken() {
     assert!(shown.contains("broken (\"it hangs\")"), "{shown}");
     broken(&["--fence", fence, "--holder-is-dead"]).must_exit(0);
     done(waiting).must_exit(0);
-    let all: serde_json::Value =
-        serde_json::from_str(run(&apis, &["list", "--json"]).must_exit(0).only_line()).unwrap();
+    let all: Value = serde_json::from_str(run(&apis, &["list", "--json"]).must_exit(0).only_line()).unwrap();
     assert_eq!(all["locks"].as_array().map(Vec::len), Some(2), "{all}");
+}
+
+#[test]
+fn the_json_of_a_list_or_a_history_of_several_pages_is_one_object() {
+    let cluster = Cluster::start(1);
+    let apis = cluster.apis();
+    let names: Vec<_> = (1_000..2_200).map(|number| format!("L/{number}")).collect();
+    let grants = names.chunks(16).map(|names| apis[0].acquire(&json!({"names": names, "ttl_ms": 600_000})));
+    let grants: Vec<_> = grants.map(|granted| granted.unwrap().must_be_ok()).collect();
+    let printed = |words: &[&str]| serde_json::from_str::<Value>(run(&apis, words).must_exit(0).only_line()).unwrap();
+    let names_in = |list: &Value| list.as_array().unwrap().iter().map(|it| it["name"].clone()).collect::<Vec<_>>();
+
+    let list = printed(&["list", "--json"]);
+    assert!(names_in(&list["locks"]) == names && list.get("next") == Some(&Value::Null), "{list}");
+    for granted in grants {
+        apis[0].release(granted.string("name"), granted.string("token")).unwrap().must_be_ok();
+    }
+    for (limit, has_more) in [(1_100, true), (1_200, false)] {
+        let history = printed(&["history", "--prefix=L/", &format!("--limit={limit}"), "--json"]);
+        assert!(names_in(&history["holds"]).iter().eq(names.iter().rev().take(limit)), "{history}");
+        assert_eq!((&history["name"], &history["has_more"]), (&json!("L/"), &json!(has_more)));
+        assert_eq!(history["next"].is_string(), has_more);
+    }
 }
 
 #[test]
