@@ -1,4 +1,4 @@
-"""Compares the cost of each language's library with that of its Redis and ZooKeeper libraries, in about 10 minutes.
+"""Compares the cost of each language's library with that of its Redis and ZooKeeper libraries, in about 20 minutes.
 
     python3 -m tests.bench libraries                             all languages
     python3 -m tests.bench libraries --control                   in turn with the clients of the last release
