@@ -98,6 +98,23 @@ def test_a_lock_that_woke_nobody_is_renewed_after_its_client_is_dropped(name):
         eventually(lambda: lock._hold.deadline > first_deadline)
 
 
+@pytest.mark.usefixtures("long_linger")
+def test_a_fork_does_not_wait_for_a_thread_that_other_locks_keep_alive(client, name, monkeypatch):
+    take(client, name, 2)
+    thread = client._calls._background.thread
+    pauses = []
+
+    def let_another_caller_run(_seconds):
+        pauses.append(None)
+        assert len(pauses) < 10
+        take(client, name, 1)
+
+    monkeypatch.setattr(thread, "_is_alive", lambda: True)
+    monkeypatch.setattr(thread, "_sleep", let_another_caller_run)
+    thread.dismiss()
+    assert len(pauses) == 1
+
+
 def test_a_lock_that_comes_while_the_thread_gives_up_is_renewed(proxy, name, monkeypatch):
     client = lasting(proxy)
     is_giving_up, is_taken = threading.Event(), threading.Event()
