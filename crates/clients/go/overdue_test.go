@@ -104,9 +104,12 @@ func TestBacklogIsNotSentWhileAllNodesFail(t *testing.T) {
 	r := backlog(t, "http://127.0.0.1:1", 2*batchOperationsMax) // Nothing is sent.
 	r.client.nodes.given[0].health.failedAt = now() + time.Hour
 	h, _ := r.takeUrgent()
-	r.inFlight++
+	r.inFlight = renewalsAtOnceMax // So a step can send something only if this batch gives up its room.
 	r.handOver(r.takeBatch(h, now()), func(*renewal) bool { return true })
-	if r.inFlight != 1 || r.due.len != batchOperationsMax {
+	r.step()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.inFlight != renewalsAtOnceMax || r.due.len != batchOperationsMax {
 		t.Errorf("%d requests count as open, and %d holds wait", r.inFlight, r.due.len)
 	}
 }
