@@ -109,7 +109,7 @@ func TestBacklogIsNotSentWhileAllNodesFail(t *testing.T) {
 	r.step()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.inFlight != renewalsAtOnceMax || r.due.len != batchOperationsMax {
-		t.Errorf("%d requests count as open, and %d holds wait", r.inFlight, r.due.len)
+	if r.due.len != batchOperationsMax || r.ready.len != batchOperationsMax {
+		t.Errorf("%d holds wait for the pause, and %d for room", r.due.len, r.ready.len)
 	}
 }
