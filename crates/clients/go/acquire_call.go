@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"time"
 )
 
@@ -137,5 +138,22 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 				": the answer came after the lock had expired: use a longer TTL"}
 		}
 		return nil, 0, err
+	}
+}
+
+// decodeGrantFrom returns a decoder that accepts only the grant of a lock of this pool.
+func decodeGrantFrom(pool []string) func([]byte) answer {
+	return func(text []byte) answer {
+		if granted, ok := decodeGrant(text).(grant); ok && slices.Contains(pool, granted.Name) {
+			return granted
+		}
+		return nil
+	}
+}
+
+// describePool adds to the message of a refusal what it means for a pool.
+func describePool(err error) {
+	if refused := new(Error); errors.As(err, &refused) && refused.Kind == ErrHeld {
+		refused.Message = "no lock of the pool is free; " + refused.Message
 	}
 }

@@ -2,7 +2,6 @@ package lockstead
 
 import (
 	"context"
-	"errors"
 	"slices"
 )
 
@@ -76,29 +75,4 @@ func (t Terms) poolAcquisition(pool []string, options Options) (*acquisition, er
 
 func notWithPoolError(what string) error {
 	return argumentError("%s can't be used with a pool", what)
-}
-
-// narrowedTo returns what was granted: for a pool, the request for the one lock that the grant names.
-func (a acquisition) narrowedTo(granted grant) acquisition {
-	if a.AnyOf != nil {
-		a.Name, a.AnyOf = granted.Name, nil
-	}
-	return a
-}
-
-// decodeGrantFrom returns a decoder that accepts only the grant of a lock of this pool.
-func decodeGrantFrom(pool []string) func([]byte) answer {
-	return func(text []byte) answer {
-		if granted, ok := decodeGrant(text).(grant); ok && slices.Contains(pool, granted.Name) {
-			return granted
-		}
-		return nil
-	}
-}
-
-// describePool adds to the message of a refusal what it means for a pool.
-func describePool(err error) {
-	if refused := new(Error); errors.As(err, &refused) && refused.Kind == ErrHeld {
-		refused.Message = "no lock of the pool is free; " + refused.Message
-	}
 }

@@ -47,6 +47,16 @@ func (c *Client) With(terms Terms) Locker {
 	return Locker{client: c, terms: terms}
 }
 
+// Lock is [Client.Lock] on the terms of l.
+func (l Locker) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
+	body, err := l.terms.acquisition(name, options)
+	if err != nil {
+		return nil, err
+	}
+	body.purpose = forGuard
+	return l.client.lock(ctx, body, l.client.budget(options.Wait))
+}
+
 // Grant is a lock that you renew and release yourself.
 type Grant struct {
 	Name  string   // for [Client.Renew] and [Client.Release], which act on all of Names

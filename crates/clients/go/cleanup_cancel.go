@@ -35,14 +35,6 @@ func (l *leftovers) cleanUp(within time.Duration) {
 	}
 }
 
-// await waits for work that goes on without the caller if it takes longer.
-func await(done <-chan struct{}, within time.Duration) {
-	select {
-	case <-done:
-	case <-time.After(within):
-	}
-}
-
 func (l *leftovers) needsCancel() bool {
 	return l.hasUnusedGrant || l.tries.hasPlace || l.tries.mayHaveTakenEffect()
 }

@@ -13,26 +13,6 @@ import (
 
 const defaultTTL = 30 * time.Second
 
-// Options say how [Client.Lock] takes a lock. The zero value is fine.
-type Options struct {
-	// TTL is how long the lock outlives a program that has died: 100 ms to a day. 0 means 30 s.
-	TTL time.Duration
-	// Wait is how long to wait if somebody else has the lock, up to [Forever].
-	Wait time.Duration
-	// UnlessDone is for work that is to be done once, and ends with [Lock.Keep]. As soon as somebody has done it, the wait
-	// is over and the error is [ErrHeld].
-	UnlessDone bool
-	// Owner lets a program that was restarted take its own lock again. Two programs with the same owner both get the lock,
-	// and so do two goroutines. In one process the lock is re-entrant: it is released with the last [Lock] that has it.
-	Owner string
-	// Delay is how long the lock stays taken after it has expired or was broken, so that what was begun can end: up to a
-	// minute. Release frees the lock at once.
-	Delay time.Duration
-	// Labels are texts that others see beside the lock, of up to 256 bytes each, 4 KiB in all. Unless you set them, host,
-	// pid and program are added. With an Owner they replace those of the lock, unless a [Lock] of this process has it.
-	Labels map[string]string
-}
-
 // Lock is a lock that is held, and renewed in the background until [Lock.Release].
 type Lock struct {
 	Name  string // the first one, if there are several: see [Lock.Names]. Of a pool, it is the one that you got.
@@ -57,48 +37,6 @@ const (
 	// LostWrongCluster means that an endpoint now leads to another cluster, as it does after a restore.
 	LostWrongCluster LostReason = "wrong_cluster"
 )
-
-// lostReasonOf says whether the error of a renewal means that the lock is lost.
-func lostReasonOf(err error) LostReason {
-	var refused *Error
-	if errors.Is(err, ErrNotHolder) {
-		return LostNotHolder
-	} else if errors.As(err, &refused) && refused.Code == "wrong_cluster" {
-		return LostWrongCluster
-	}
-	return ""
-}
-
-func lostError(reason LostReason, trouble string) *Error {
-	why := map[LostReason]string{
-		LostExpired:      "it expired, because no renewal succeeded in time" + ifAny(" (%s)", trouble),
-		LostNotHolder:    "this program has released its token",
-		LostWrongCluster: "an endpoint now leads to another cluster",
-	}
-	return lostBecause(why[reason])
-}
-
-func lostBecause(why string) *Error {
-	return &Error{Kind: ErrNotHolder, Code: "not_holder", Message: "the lock was lost, and somebody else may have it: " + why}
-}
-
-// Lock takes a lock and renews it until [Lock.Release]. If somebody else has the lock until the wait is over, the error is
-// [ErrHeld].
-//
-// The work should end with ctx, too: see [Lock.Context]. So limit the wait by [Options], not by a deadline of ctx.
-func (c *Client) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
-	return c.With(Terms{}).Lock(ctx, name, options)
-}
-
-// Lock is [Client.Lock] on the terms of l.
-func (l Locker) Lock(ctx context.Context, name string, options Options) (*Lock, error) {
-	body, err := l.terms.acquisition(name, options)
-	if err != nil {
-		return nil, err
-	}
-	body.purpose = forGuard
-	return l.client.lock(ctx, body, l.client.budget(options.Wait))
-}
 
 func (c *Client) lock(ctx context.Context, body *acquisition, b budget) (*Lock, error) {
 	inFlight := processRegistry.beginAcquire(c, body)

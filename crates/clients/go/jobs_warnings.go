@@ -1,7 +1,6 @@
 package lockstead
 
 import (
-	"log/slog"
 	"strconv"
 	"strings"
 	"sync"
@@ -44,14 +43,6 @@ func (w warning) isNew() bool {
 	}
 	warned.all[w] = true
 	return true
-}
-
-// loggerOrDefault is for mistakes in the program that nothing else would show.
-func (c *Client) loggerOrDefault() *slog.Logger {
-	if c.logger == noLogger {
-		return slog.Default()
-	}
-	return c.logger
 }
 
 // escape writes what could steer a terminal as in a Go string. Not every handler of slog does that itself.

@@ -1,6 +1,7 @@
 package lockstead
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,3 +57,23 @@ func (c *cachedClock) read(at time.Time, exact func() time.Duration) time.Durati
 	c.last.Store(&reading{at, value})
 	return value
 }
+
+// sleep returns an error if the context ends before the time is over.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}
+
+// await waits for work that goes on without the caller if it takes longer.
+func await(done <-chan struct{}, within time.Duration) {
+	select {
+	case <-done:
+	case <-time.After(within):
+	}
+}
+
+// isWithin says whether a moment is less than length ago.
+func isWithin(moment, length time.Duration) bool { return moment != 0 && now()-moment < length }

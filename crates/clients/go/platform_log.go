@@ -13,12 +13,22 @@ const (
 	logFlushTimeMax   = time.Second
 )
 
+var noLogger = slog.New(slog.DiscardHandler)
+
 // logQueue has the log records of background work. A goroutine of their own writes them, because a handler may block, as on
 // a full pipe, or call this client. Further records are dropped while the queue is full.
 type logQueue struct {
 	mu      sync.Mutex
 	records []slog.Record
 	written chan struct{} // closed when the writer ends; nil while there is none
+}
+
+// loggerOrDefault is for mistakes in the program that nothing else would show.
+func (c *Client) loggerOrDefault() *slog.Logger {
+	if c.logger == noLogger {
+		return slog.Default()
+	}
+	return c.logger
 }
 
 // logLater is [slog.Logger.Log] that never waits for the handler.

@@ -3,6 +3,8 @@ package lockstead
 import (
 	"encoding/json"
 	"maps"
+	"math"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,6 +13,21 @@ import (
 	"sync"
 	"time"
 )
+
+// request is what a call asks for.
+type request struct {
+	path   string
+	body   payload // nil for a GET
+	decode func([]byte) answer
+}
+
+// read returns the success or the error in a response. Both are nil if it is something else.
+func (r request) read(status int, text []byte) (answer, *Error) {
+	if status == http.StatusOK {
+		return r.decode(text), nil
+	}
+	return nil, decodeError(status, text)
+}
 
 // payload is the body of a request. Acquires, renewals and releases are encoded by hand, because reflection would take
 // more CPU time than the rest of the call.
@@ -45,6 +62,14 @@ func (b byToken) appendJSON(text []byte) []byte {
 	text = appendStringIfAny(text, `,"result":`, b.result)
 	text = appendNumberIfAny(text, `,"use_number":`, b.useNumber)
 	return append(text, '}')
+}
+
+func renewRequest(body byToken) request {
+	return request{path: renewPath, body: body, decode: decodeLease}
+}
+
+func releaseRequest(body byToken) request {
+	return request{path: releasePath, body: body, decode: decodeReleased}
 }
 
 // acquisition is the body of an acquire.
@@ -88,6 +113,14 @@ func (a *acquisition) names() []string {
 		return slices.Clone(a.AnyOf)
 	}
 	return append([]string{a.Name}, a.Also...)
+}
+
+// narrowedTo returns what was granted: for a pool, the request for the one lock that the grant names.
+func (a acquisition) narrowedTo(granted grant) acquisition {
+	if a.AnyOf != nil {
+		a.Name, a.AnyOf = granted.Name, nil
+	}
+	return a
 }
 
 // queuedMS is read when the request is sent, since it may wait for a batch or a connection before that.
@@ -220,6 +253,11 @@ func encodeWithProgram(own map[string]string) string {
 	}
 	encoded, _ := json.Marshal(all) // Strings can't fail.
 	return string(encoded)
+}
+
+// milliseconds rounds up: somebody who wrote 30 and meant 30*time.Second is refused, and doesn't get the default.
+func milliseconds(d time.Duration) int64 {
+	return int64(math.Ceil(float64(d) / float64(time.Millisecond)))
 }
 
 // isPlainByte says which bytes encoding/json surely leaves as they are.

@@ -2,6 +2,7 @@ package lockstead
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 )
@@ -65,6 +66,26 @@ func (h *hold) whileHeld(r request, within time.Duration) *tries {
 	return t
 }
 
-func renewRequest(body byToken) request {
-	return request{path: renewPath, body: body, decode: decodeLease}
+// lostReasonOf says whether the error of a renewal means that the lock is lost.
+func lostReasonOf(err error) LostReason {
+	var refused *Error
+	if errors.Is(err, ErrNotHolder) {
+		return LostNotHolder
+	} else if errors.As(err, &refused) && refused.Code == "wrong_cluster" {
+		return LostWrongCluster
+	}
+	return ""
+}
+
+func lostError(reason LostReason, trouble string) *Error {
+	why := map[LostReason]string{
+		LostExpired:      "it expired, because no renewal succeeded in time" + ifAny(" (%s)", trouble),
+		LostNotHolder:    "this program has released its token",
+		LostWrongCluster: "an endpoint now leads to another cluster",
+	}
+	return lostBecause(why[reason])
+}
+
+func lostBecause(why string) *Error {
+	return &Error{Kind: ErrNotHolder, Code: "not_holder", Message: "the lock was lost, and somebody else may have it: " + why}
 }

@@ -472,12 +472,3 @@ func (t *tries) closeAll() {
 	}
 	t.inbox = nil
 }
-
-// sleep returns an error if the context ends before the time is over.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
-}

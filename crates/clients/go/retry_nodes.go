@@ -238,6 +238,3 @@ func (n *node) closeIdle() {
 	n.transport.CloseIdleConnections()
 	n.crowdTransport.CloseIdleConnections()
 }
-
-// isWithin says whether a moment is less than length ago.
-func isWithin(moment, length time.Duration) bool { return moment != 0 && now()-moment < length }

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,24 +23,8 @@ const (
 	releasePath    = "/v1/locks/release"
 	cancelPath     = "/v1/locks/cancel"
 	bodyBytesMax   = 32 << 20
-	quotedBytesMax = 300
 	usualBodyBytes = 256 // enough for most single requests
 )
-
-// request is what a call asks for.
-type request struct {
-	path   string
-	body   payload // nil for a GET
-	decode func([]byte) answer
-}
-
-// read returns the success or the error in a response. Both are nil if it is something else.
-func (r request) read(status int, text []byte) (answer, *Error) {
-	if status == http.StatusOK {
-		return r.decode(text), nil
-	}
-	return nil, decodeError(status, text)
-}
 
 // greeting asks an address which cluster it belongs to, and whether it is alive.
 var greeting = request{path: livezPath, decode: decode[live]}
@@ -246,17 +229,4 @@ func connectionError(err error) *Error {
 	}
 	failed.Message, failed.stranger, failed.misconfigured = fmt.Sprintf("%s (%s)", advice, failed.Message), true, true
 	return failed
-}
-
-// secrets matches keys, tokens and request ids. A proxy may echo the request in its error.
-var secrets = regexp.MustCompile(`(lsk_|eyJ)[!-~]+|[0-9a-f]{32}`)
-
-// quote makes a text from outside fit for messages and logs.
-func quote(text string) string {
-	const lookedAtMax = 16 * quotedBytesMax // The cut must not show half of a secret.
-	text = secrets.ReplaceAllString(text[:min(len(text), lookedAtMax)], "[secret]")
-	if len(text) > quotedBytesMax {
-		text = text[:quotedBytesMax] + "..."
-	}
-	return unprintable.ReplaceAllString(strings.ToValidUTF8(text, ""), "?")
 }
