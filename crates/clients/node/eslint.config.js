@@ -9,7 +9,7 @@ const faked = [
   "performance",
   "setImmediate",
   "setTimeout",
-].map((name) => ({ name, message: "Take it from builtins.js." }));
+].map((name) => ({ name, message: "Take it from platform/builtins.js." }));
 
 module.exports = [
   js.configs.recommended,

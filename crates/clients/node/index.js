@@ -2,13 +2,13 @@
 
 "use strict";
 
-const { Acquirer } = require("./acquirer.js");
-const { BREAK, GET, LIST, RELEASE, RENEW } = require("./answers.js");
-const { util } = require("./builtins.js");
-const { noteGuard } = require("./caller-holds.js");
-const { Claim } = require("./claim.js");
-const { Cluster } = require("./cluster.js");
-const { parseEndpoints } = require("./endpoints.js");
+const { Acquirer } = require("./acquire/call.js");
+const { BREAK, GET, LIST, RELEASE, RENEW } = require("./protocol/responses.js");
+const { util } = require("./platform/builtins.js");
+const { noteGuard } = require("./registry/caller-holds.js");
+const { Claim } = require("./registry/claim.js");
+const { Cluster } = require("./retry/cluster.js");
+const { parseEndpoints } = require("./transport/endpoints.js");
 const {
   AlreadyDoneError,
   HeldError,
@@ -16,12 +16,12 @@ const {
   NotHolderError,
   RefusedError,
   UnavailableError,
-} = require("./errors.js");
-const { declareJob, readJob } = require("./jobs.js");
-const { Key } = require("./key.js");
-const { Lease } = require("./lease.js");
-const { Lock } = require("./lock.js");
-const { Log } = require("./log.js");
+} = require("./protocol/errors.js");
+const { declareJob, readJob } = require("./jobs/jobs.js");
+const { Key } = require("./transport/credentials.js");
+const { Lease } = require("./renewer/hold.js");
+const { Lock } = require("./guard/lock.js");
+const { Log } = require("./platform/log.js");
 const {
   ACQUIRE_OPTIONS,
   checkDeclaration,
@@ -38,11 +38,11 @@ const {
   LOCK_OPTIONS,
   WATCH_OPTIONS,
   WORK_OPTIONS,
-} = require("./options.js");
-const { releaseToken } = require("./registry.js");
-const { Renewer } = require("./renewer.js");
-const { requireFinished, runHolding } = require("./task.js");
-const { Watcher } = require("./watcher.js");
+} = require("./api/options.js");
+const { releaseToken } = require("./registry/registry.js");
+const { Renewer } = require("./renewer/renewer.js");
+const { requireFinished, runHolding } = require("./registry/task.js");
+const { Watcher } = require("./watch/watcher.js");
 
 const CLIENT_OPTIONS = ["timeout", "key", "keyFile", "ca", "logger"];
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { Admission, Ticket } from "../admission.js";
+import { Admission, Ticket } from "../admission/admission.js";
 import { Client } from "../index.js";
-import { Limit } from "../limit.js";
+import { Limit } from "../admission/limit.js";
 import { limit, newName, proxy, until } from "./support.mjs";
 
 const FIRST_LIMIT = 64;

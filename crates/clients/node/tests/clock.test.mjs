@@ -20,9 +20,9 @@ function fakeMachine(t) {
     machine.reads += 1;
     return Math.floor((HOUR + machine.running + machine.slept) / 10) / 100;
   });
-  delete require.cache[require.resolve("../builtins.js")];
-  delete require.cache[require.resolve("../clock.js")];
-  const { now } = require("../clock.js");
+  delete require.cache[require.resolve("../platform/builtins.js")];
+  delete require.cache[require.resolve("../platform/clock.js")];
+  const { now } = require("../platform/clock.js");
   const start = now();
   /** Checks the time since the start. The uptime counts in steps of 10 ms. */
   const shows = (expected) => {

@@ -6,7 +6,7 @@ import { execFile } from "node:child_process";
 import fs from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, sep } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
 
@@ -40,8 +40,8 @@ function node(...args) {
 
 test("the package has every module", () => {
   const missing = fs
-    .readdirSync(source)
-    .filter((file) => file.endsWith(".js") && !files.includes(file));
+    .globSync("**/*.js", { cwd: source, exclude: ["node_modules", "tests"] })
+    .filter((file) => !files.includes(file.split(sep)[0]));
   assert.deepEqual(missing, ["eslint.config.js"]);
 });
 

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 
 import { Client } from "../index.js";
-import { hostZone } from "../zone.js";
+import { hostZone } from "../jobs/zone.js";
 import { limit, newName, proxy, recorder, refusal } from "./support.mjs";
 
 /** A zone file of version 2, without its tables. */

@@ -1,0 +1,287 @@
+// Acquires, from the queue in the client to a grant that is still valid.
+
+"use strict";
+
+const { Ticket } = require("../admission/admission.js");
+const { ACQUIRE, deadlineOf, LIVEZ } = require("../protocol/responses.js");
+const {
+  crypto,
+  os,
+  path,
+  performance,
+  util,
+} = require("../platform/builtins.js");
+const { Call } = require("../retry/loop.js");
+const { callerHolds, noteBareAcquire } = require("../registry/caller-holds.js");
+const { endsWithin, now, TIMER_MAX } = require("../platform/clock.js");
+const {
+  AlreadyDoneError,
+  HeldError,
+  UnavailableError,
+} = require("../protocol/errors.js");
+const { warnIfMisscheduled } = require("../jobs/jobs.js");
+const { KeepCheck } = require("../guard/keep.js");
+const { Leftovers } = require("../cleanup/cancel.js");
+const {
+  Flight,
+  Holding,
+  isNested,
+  releasesOf,
+} = require("../registry/registry.js");
+const { claimsOfTask } = require("../registry/task.js");
+const { Waiters } = require("../admission/waiters.js");
+
+/**
+ * @typedef {import("../protocol/responses.js").Json} Json
+ * @typedef {import("../protocol/responses.js").Reply} Reply
+ * @typedef {import("../registry/claim.js").Claim} Claim
+ * @typedef {import("../renewer/hold.js").Lease} Lease
+ * @typedef {import("../api/options.js").Terms} Terms
+ * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal, holds?: string, skipsWait?: boolean, onAdmitted?: () => void }} Time
+ */
+
+const LABEL_BYTES_MAX = 256;
+
+class Acquirer {
+  #cluster;
+  #keepCheck;
+  #waiters = new Waiters();
+
+  /** @param {import("../retry/cluster.js").Cluster} cluster */
+  constructor(cluster) {
+    this.#cluster = cluster;
+    this.#keepCheck = new KeepCheck(cluster);
+  }
+
+  /**
+   * Resolves to a grant that is still valid, and to its lease if it is a guard's.
+   *
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {(granted: Reply) => Lease} [guard]
+   * @returns {Promise<{ answer: Json, lease?: Lease }>}
+   */
+  async acquire(claim, terms, guard) {
+    const { wait, signal } = terms;
+    const { timeout } = this.#cluster;
+    const holds = wait > 0 ? callerHolds() : undefined;
+    if (!guard) noteBareAcquire();
+    const time = { started: performance.now(), wait, timeout, signal, holds };
+    /** @param {Partial<Time>} [how] */
+    const acquire = (how) =>
+      this.#acquireInTurn(claim, terms, { ...time, ...how }, guard);
+    if (holds === undefined) return acquire();
+    return this.#waiters.run(claim, terms, holds, time.started + wait, acquire);
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {Time} time
+   * @param {(granted: Reply) => Lease} [guard]
+   */
+  async #acquireInTurn(claim, terms, time, guard) {
+    const ticket = new Ticket(this.#cluster.admission);
+    try {
+      if (!ticket.hasPlace) {
+        time.timeout += await ticket.queue(timeLeft(time), time.signal);
+      }
+      time.onAdmitted?.();
+      return await this.#acquireAdmitted(claim, terms, time, ticket, guard);
+    } finally {
+      ticket.close();
+    }
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {Time} time
+   * @param {Ticket} ticket
+   * @param {(granted: Reply) => Lease} [guard]
+   */
+  async #acquireAdmitted(claim, terms, time, ticket, guard) {
+    const own = mayWait(time) ? claimsOfTask() : [];
+    // A new client must find out whether those locks are in its own cluster.
+    if (!this.#cluster.id && (isNested(claim) || claim.blockedBy(own))) {
+      await this.#cluster.call(LIVEZ, time);
+    }
+    this.#warnIfBlocked(claim, own);
+    for (;;) {
+      const like = claim.key ? releasesOf(claim) : [];
+      const earlier = like.find((release) => release.claim?.isLike(claim));
+      if (earlier) {
+        await this.#awaitRelease(earlier.ended, time);
+        continue;
+      }
+      // No await may come between the check above and the start of the flight,
+      // or between the check below and the guard.
+      const purpose = { isForGuard: guard !== undefined };
+      const flight = claim.key ? new Flight(claim, purpose) : undefined;
+      try {
+        const granted = await this.#obtain(claim, terms, time, ticket);
+        const { answer } = granted;
+        const freeing = flight?.releases.find(
+          (one) => one.token === answer.token,
+        );
+        if (!freeing) {
+          if (flight && !guard) Holding.joinBare(answer.token);
+          return { answer, lease: guard?.(granted) };
+        }
+        await this.#awaitRelease(freeing.ended, time);
+      } finally {
+        flight?.end();
+      }
+    }
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Claim[]} own what the caller holds
+   */
+  #warnIfBlocked(claim, own) {
+    const name = claim.blockedBy(own);
+    if (name === undefined) return;
+    const held = `${JSON.stringify(name)} is already held by this task, which now waits for itself`;
+    this.#cluster.log.alert(
+      claim.isPool
+        ? `every lock of the pool with ${held}`
+        : `the lock ${held}; give both calls the same owner and terms to nest them`,
+    );
+  }
+
+  /**
+   * @param {Promise<unknown>} ended
+   * @param {Time} time
+   */
+  async #awaitRelease(ended, time) {
+    const { signal } = time;
+    const left = timeLeft(time);
+    const hasEnded = await endsWithin(ended, Math.min(left, TIMER_MAX), signal);
+    signal?.throwIfAborted();
+    if (hasEnded) return;
+    const message =
+      "no node could answer: this owner's last release of the lock is still unanswered";
+    throw new UnavailableError(message, { code: "unavailable" });
+  }
+
+  /**
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {Time} time
+   * @param {Ticket} ticket
+   * @returns {Promise<Reply>}
+   */
+  async #obtain(claim, terms, time, ticket) {
+    const { signal } = time;
+    const { owner, due } = terms;
+    const { names } = claim;
+    const [name] = names;
+    const locks = names.length > 1 ? { names } : { name };
+    const request = {
+      ...(claim.isPool ? { any_of: names } : locks),
+      mode: terms.shared ? "shared" : undefined,
+      limit: terms.limit,
+      permits: terms.permits,
+      ttl_ms: terms.ttl,
+      owner,
+      // The nodes then refuse the late releases of this owner's earlier uses.
+      new_use: owner === undefined ? undefined : true,
+      delay_ms: terms.delay,
+      unless_done: terms.unlessDone,
+      schedule: due?.schedule,
+      zone: due?.zone,
+      zone_rule: due?.zoneRule,
+      at: due?.at,
+      // Labels would replace those of the outer guard.
+      metadata: isNested(claim) ? undefined : withProgram(terms.labels),
+    };
+    await this.#keepCheck.check(name, terms.keep, time);
+    for (;;) {
+      const body = {
+        ...request,
+        request_id: crypto.randomBytes(16).toString("hex"),
+      };
+      const leftovers = new Leftovers(this.#cluster, body);
+      const reply = await this.#ask(body, time, ticket, leftovers).catch(
+        (error) => {
+          if (due && error instanceof AlreadyDoneError)
+            warnIfMisscheduled(this.#cluster.log, due, error);
+          throw error;
+        },
+      );
+      if (!signal?.aborted && deadlineOf(reply) > now()) return reply;
+      // A grant that is over already is no use, and is in the next one's way.
+      await leftovers.cancelAll();
+      signal?.throwIfAborted();
+      if (timeLeft(time) <= 0) {
+        const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
+        throw new UnavailableError(message, { code: "unavailable" });
+      }
+    }
+  }
+
+  /**
+   * @param {Json} body
+   * @param {Time} options
+   * @param {Ticket} ticket
+   * @param {Leftovers} leftovers
+   */
+  async #ask(body, options, ticket, leftovers) {
+    const { signal } = options;
+    ticket.begin();
+    const call = new Call(this.#cluster, ACQUIRE, {
+      ...options,
+      body,
+      queues: mayWait(options),
+      ticket,
+    });
+    try {
+      const reply = await call.reply;
+      ticket.noteAnswer(reply.answer);
+      if (call.mayHaveTakenEffect) await leftovers.cancelExcept(reply, signal);
+      return reply;
+    } catch (error) {
+      if (error instanceof HeldError) ticket.noteAnswer();
+      else ticket.noteFailure();
+      if (call.mayHaveTakenEffect || call.hasPlace) await leftovers.cancelAll();
+      throw signal?.aborted ? signal.reason : error;
+    }
+  }
+}
+
+/** @param {Time} time */
+function mayWait({ wait, skipsWait }) {
+  return wait > 0 && !skipsWait;
+}
+
+/** @param {Time} time */
+function timeLeft({ started, wait, timeout }) {
+  return started + wait + timeout - performance.now();
+}
+
+/**
+ * The labels of a lock: which program has it, unless the caller's own say that.
+ *
+ * @param {object | undefined} labels
+ */
+function withProgram(labels) {
+  const { pid, argv, argv0 } = process;
+  const program = path.basename(argv[1] ?? argv0);
+  /** @type {Record<string, unknown>} */
+  const all = { host: os.hostname(), pid, program, ...labels };
+  for (const name in all) all[name] = cutLabel(String(all[name]));
+  return all;
+}
+
+/** @param {string} text */
+function cutLabel(text) {
+  // A UTF-16 code unit takes at most 3 bytes of UTF-8.
+  if (3 * text.length <= LABEL_BYTES_MAX) return text;
+  // This encodes only whole characters.
+  const room = new Uint8Array(LABEL_BYTES_MAX);
+  const { read } = new util.TextEncoder().encodeInto(text, room);
+  return text.slice(0, read);
+}
+
+exports.Acquirer = Acquirer;

@@ -1,0 +1,86 @@
+// The bound on the callers with the same request that wait at the nodes, where
+// each needs a connection. Further callers queue here, in order.
+
+"use strict";
+
+const { HeldError, RefusedError } = require("../protocol/errors.js");
+const { Line } = require("./semaphore.js");
+
+const WAITERS_MAX = 128;
+const EXTRAS_MAX = 128;
+
+class Waiters {
+  /** @type {Map<string, Line>} */
+  #lines = new Map();
+  /**
+   * The callers that have passed a full line: one for each list of holds. In the
+   * queue they would hide a deadlock from the leader.
+   *
+   * @type {Set<string>}
+   */
+  #extras = new Set();
+  /**
+   * The latest refusal of a caller that has tried beside each line.
+   *
+   * @type {WeakMap<Line, Error>}
+   */
+  #refusals = new WeakMap();
+
+  /**
+   * Runs an acquire at its turn, or else at the end of its wait: only a node can
+   * say that the lock is held.
+   *
+   * @template Result
+   * @param {import("../registry/claim.js").Claim} claim
+   * @param {import("../api/options.js").Terms} terms
+   * @param {string} holds the header `lockstead-holds`
+   * @param {number} waitEnd by performance.now()
+   * @param {(how?: { skipsWait: true, onAdmitted: () => void }) => Promise<Result>} acquire
+   */
+  async run(claim, { due, unlessDone, signal }, holds, waitEnd, acquire) {
+    const { names, isPool, permits, limit, owner } = claim;
+    const locks = [[...names].sort(), isPool, permits, limit];
+    // With the owner, a nested acquire never queues behind callers that wait for
+    // its lock.
+    const key = JSON.stringify([locks, owner, due?.schedule, unlessDone]);
+    const ahead = this.#lines.get(key);
+    // If the callers ahead can't fill the lock, only a node can say that it is full.
+    if (claim.holdersMax > WAITERS_MAX && ahead?.isFull) {
+      // A refusal from now on counts for this caller too. Otherwise the tries of
+      // a crowd would hold up the client's other acquires.
+      const earlier = this.#refusals.get(ahead);
+      const onAdmitted = () => {
+        const latest = this.#refusals.get(ahead);
+        if (latest !== earlier) throw latest;
+      };
+      try {
+        return await acquire({ skipsWait: true, onAdmitted });
+      } catch (error) {
+        const isRefusal =
+          error instanceof HeldError || error instanceof RefusedError;
+        if (!isRefusal) throw error;
+        this.#refusals.set(ahead, error);
+      }
+    }
+    const line = this.#lines.get(key) ?? new Line(() => WAITERS_MAX);
+    this.#lines.set(key, line);
+    if (!line.tryEnter()) {
+      const extra = key + holds;
+      const hasFence = /\d/.test(holds);
+      const hasRoom = this.#extras.size < EXTRAS_MAX;
+      if (hasFence && hasRoom && !this.#extras.has(extra)) {
+        this.#extras.add(extra);
+        return acquire().finally(() => this.#extras.delete(extra));
+      }
+      if (!(await line.queue(() => waitEnd, { signal }))) return acquire();
+    }
+    try {
+      return await acquire();
+    } finally {
+      line.leave();
+      if (line.isEmpty) this.#lines.delete(key);
+    }
+  }
+}
+
+exports.Waiters = Waiters;

@@ -1,0 +1,140 @@
+// The API key: where it comes from, and how it is changed.
+
+"use strict";
+
+const { fs } = require("../platform/builtins.js");
+
+/** @typedef {import("../platform/log.js").Log} Log */
+
+// A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
+const FILE_BYTES_MAX = 8_192 + 64;
+
+class Key {
+  /** @type {string | undefined} */
+  #secret;
+  /** @type {string | URL | undefined} */
+  #file;
+
+  /**
+   * The options come first, then LOCKSTEAD_KEY, then LOCKSTEAD_KEY_FILE.
+   *
+   * @param {{ key?: unknown, keyFile?: unknown }} options
+   * @param {boolean} secure whether the endpoints are https
+   * @param {Log} log
+   */
+  constructor({ key, keyFile }, secure, log) {
+    if (keyFile) {
+      if (typeof keyFile !== "string" && !(keyFile instanceof URL)) {
+        throw new TypeError("keyFile must be a path or a file URL");
+      }
+      this.#use(keyFile);
+      return;
+    }
+    const { LOCKSTEAD_KEY, LOCKSTEAD_KEY_FILE } = process.env;
+    this.#secret = checkKey(key === undefined ? LOCKSTEAD_KEY : key);
+    if (key !== undefined || this.#secret || !LOCKSTEAD_KEY_FILE) return;
+    if (secure) this.#use(LOCKSTEAD_KEY_FILE);
+    else log.warn("LOCKSTEAD_KEY_FILE is ignored: a key needs https");
+  }
+
+  get secret() {
+    return this.#secret;
+  }
+
+  /**
+   * Returns another key to try after the cluster has refused some. The file is
+   * read again, so a key can be changed while the program runs.
+   *
+   * @param {Set<string | undefined>} refused
+   */
+  other(refused) {
+    try {
+      // A pipe can be read only once.
+      if (this.#file && fs.statSync(this.#file).isFile()) this.#use(this.#file);
+    } catch {
+      // The file is being replaced. The caller reports the refusal.
+    }
+    return refused.has(this.#secret) ? undefined : this.#secret;
+  }
+
+  /** @param {string | URL} file */
+  #use(file) {
+    this.#secret = readKey(file);
+    this.#file = file;
+  }
+}
+
+/** @param {unknown} key */
+function checkKey(key) {
+  if (!key) return undefined;
+  if (typeof key !== "string") throw new TypeError("key must be a string");
+  if (/^[ -~]*$/.test(key.trim())) return bare(key) || undefined;
+  throw new TypeError("key must be one line of ASCII (see LOCKSTEAD_KEY)");
+}
+
+/** @param {string} key */
+function bare(key) {
+  return key.trim().replace(/^(["'])(.*)\1$/, "$2");
+}
+
+/**
+ * The text of a file. Windows PowerShell writes UTF-16.
+ *
+ * @param {Buffer} bytes
+ */
+function savedText(bytes) {
+  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
+  // trim() also removes a byte order mark.
+  return bytes.toString(isUtf16 ? "utf16le" : "utf8").trim();
+}
+
+/** @param {string | URL} file */
+function readKey(file) {
+  // People mix up the key and its file.
+  const shown = String(file).replace(/(lsk_|eyJ)[\w.-]{32,}/g, "$1…");
+  /** @param {string} why */
+  const unusable = (why) => new Error(`the key file ${shown} ${why}`);
+  let bytes;
+  try {
+    bytes = readStart(file, FILE_BYTES_MAX + 1);
+  } catch (error) {
+    const { code } = /** @type {NodeJS.ErrnoException} */ (error);
+    throw Object.assign(unusable(`can't be read (${code})`), { code });
+  }
+  if (bytes.length > FILE_BYTES_MAX) {
+    throw unusable(`has more than ${FILE_BYTES_MAX} bytes: no key is so long`);
+  }
+  const key = bare(savedText(bytes));
+  if (/^(lsk_|eyJ)[!-~]+$/.test(key)) return key;
+  throw unusable(key ? "must have one key, lsk_… or eyJ…" : "is empty");
+}
+
+/**
+ * The path may be wrong and lead to a disk, so this reads only a little.
+ *
+ * @param {string | URL} file
+ * @param {number} bytesMax
+ */
+function readStart(file, bytesMax) {
+  const bytes = Buffer.alloc(bytesMax);
+  const descriptor = fs.openSync(file, "r");
+  try {
+    let length = 0;
+    for (;;) {
+      const read = fs.readSync(
+        descriptor,
+        bytes,
+        length,
+        bytesMax - length,
+        null,
+      );
+      length += read;
+      if (read === 0 || length === bytesMax) return bytes.subarray(0, length);
+    }
+  } finally {
+    fs.closeSync(descriptor);
+  }
+}
+
+exports.Key = Key;
+exports.savedText = savedText;
