@@ -20,19 +20,19 @@ final class Admission {
   private static final long SLOW_FROM_MS = 500;
 
   /** Releases queue apart, with twice as many places, so that they keep up with the grants. */
-  final Places releases = new Places(2 * LIMIT_FIRST);
+  final AdmissionSemaphore releases = new AdmissionSemaphore(2 * LIMIT_FIRST);
 
-  private final Places places = new Places(LIMIT_FIRST);
+  private final AdmissionSemaphore places = new AdmissionSemaphore(LIMIT_FIRST);
   private final AtomicInteger acquires = new AtomicInteger();
   private final ReentrantLock adapting = new ReentrantLock();
-  private final LagMeter lag;
+  private final AdmissionStalls lag;
   private double limit = LIMIT_FIRST;
   private long quickestMs = -1; // before the first response
   private long commitMs;
   private long halvedAtMs;
 
-  Admission(Cluster cluster) {
-    lag = new LagMeter(cluster, places::hasQueue);
+  Admission(RetryNodes cluster) {
+    lag = new AdmissionStalls(cluster, places::hasQueue);
   }
 
   /**
@@ -51,7 +51,7 @@ final class Admission {
    * Asks while it has a place. Callers queue for one in order, until shortly before their deadline.
    * Their time doesn't run while the program is blocked, except in an outage.
    */
-  Reply admit(Call call, Supplier<Request> copies) throws InterruptedException {
+  Reply admit(RetryLoop call, Supplier<Request> copies) throws InterruptedException {
     long leftMs = call.deadlineMs() - Clock.nowMs();
     long giveUpAtMs = call.deadlineMs() - Math.min(1_000, leftMs / 2);
     long blockedAtArrivalMs = lag.blockedMs();

@@ -108,18 +108,18 @@ record Claim(List<String> names, boolean isPool, LockOptions options) {
   }
 
   /** Whether the cluster could grant this claim while these holds last. */
-  boolean fitsBeside(List<Lease> holds) {
+  boolean fitsBeside(List<RegistryLease> holds) {
     return isPool
         ? names.stream().anyMatch(name -> fitsBeside(holds, name))
         : names.stream().allMatch(name -> fitsBeside(holds, name));
   }
 
-  private boolean fitsBeside(List<Lease> holds, String name) {
+  private boolean fitsBeside(List<RegistryLease> holds, String name) {
     Terms asked = terms();
     long permits = asked.permits();
     long limit = asked.limit();
     Set<Long> counted = new HashSet<>();
-    for (Lease hold : holds) {
+    for (RegistryLease hold : holds) {
       Terms held = hold.claim.terms();
       if (hold.grant.names().contains(name) && counted.add(hold.grant.fence())) {
         if (!asked.owner().isEmpty() && asked.owner().equals(held.owner())) {

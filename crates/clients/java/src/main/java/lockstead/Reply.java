@@ -7,7 +7,7 @@ package lockstead;
  * @param body the body of a success, the object {@code error} of a node's error, or else empty
  * @param message for people; empty for a success
  */
-record Reply(Node node, long sentMs, Kind kind, Json body, String message) {
+record Reply(TransportEndpoint node, long sentMs, Kind kind, Json body, String message) {
   enum Kind {
     SUCCESS,
     /** The cluster's decision, which no other node would change. */
@@ -33,12 +33,12 @@ record Reply(Node node, long sentMs, Kind kind, Json body, String message) {
     UNKNOWN
   }
 
-  static Reply failure(Node node, long sentMs, Kind kind, String message) {
+  static Reply failure(TransportEndpoint node, long sentMs, Kind kind, String message) {
     return new Reply(node, sentMs, kind, Json.EMPTY, message);
   }
 
   /** A response with the header {@code lockstead-cluster}, or one answer of a batch. */
-  static Reply of(Node node, long sentMs, Request request, long status, Json body) {
+  static Reply of(TransportEndpoint node, long sentMs, Request request, long status, Json body) {
     if (status == 200 && request.isWhole().test(body)) {
       return new Reply(node, sentMs, Kind.SUCCESS, body, "");
     }

@@ -15,45 +15,47 @@ final class Transport {
 
   private static final int UNSENT_MAX = 4;
 
-  final Credentials credentials;
+  final TransportCredentials credentials;
   final Threads threads;
 
   private final @Nullable SSLContext tls;
-  private final Set<Exchange> open = ConcurrentHashMap.newKeySet();
-  private Connections connections;
+  private final Set<TransportExchange> open = ConcurrentHashMap.newKeySet();
+  private TransportConnections connections;
   private boolean isClosed;
 
   /**
    * Renewals get an I/O thread of their own once they would have to wait for many TLS handshakes.
    */
-  private @Nullable Connections ofRenewals;
+  private @Nullable TransportConnections ofRenewals;
 
-  Transport(Credentials credentials, Threads threads) {
+  Transport(TransportCredentials credentials, Threads threads) {
     this.credentials = credentials;
     this.threads = threads;
     tls = credentials.tls();
-    connections = new Connections(tls, threads);
+    connections = new TransportConnections(tls, threads);
   }
 
   /** With a {@code stream}, that gets the body of a 200, and the exchange lasts as long. */
-  Exchange send(Exchange.Route route, Request request, @Nullable EventStream stream) {
-    Exchange exchange = new Exchange(this, route, request, stream);
+  TransportExchange send(
+      TransportExchange.Route route, Request request, @Nullable WatchStream stream) {
+    TransportExchange exchange = new TransportExchange(this, route, request, stream);
     open.add(exchange);
     exchange.start();
     return exchange;
   }
 
-  void forget(Exchange ended) {
+  void forget(TransportExchange ended) {
     open.remove(ended);
   }
 
-  synchronized Connections connectionsFor(Request request) {
+  synchronized TransportConnections connectionsFor(Request request) {
     if (isClosed) {
       throw new IllegalStateException("the client is closed");
     }
     if (request.rank() == Request.Rank.RENEWAL && (ofRenewals != null || hasManyHandshakes())) {
       try {
-        ofRenewals = ofRenewals == null ? new Connections(tls, threads) : revived(ofRenewals);
+        ofRenewals =
+            ofRenewals == null ? new TransportConnections(tls, threads) : revived(ofRenewals);
         return ofRenewals;
       } catch (IllegalStateException | OutOfMemoryError e) {
         Log.later(DEBUG, "renewals get no I/O thread of their own: " + e, null);
@@ -71,18 +73,18 @@ final class Transport {
    * Replaces connections whose thread has died, as it does when the heap is full. Their exchanges
    * end at their time limits.
    */
-  private Connections revived(Connections old) {
+  private TransportConnections revived(TransportConnections old) {
     Throwable failure = old.failure();
     if (failure == null) {
       return old;
     }
     old.close();
     Log.later(WARNING, "the client's I/O thread has ended, and is started again", failure);
-    return new Connections(tls, threads);
+    return new TransportConnections(tls, threads);
   }
 
   void cancelAll() {
-    open.forEach(Exchange::cancel);
+    open.forEach(TransportExchange::cancel);
   }
 
   void close() {

@@ -25,16 +25,16 @@ public final class Watch implements AutoCloseable {
   private static final long PAUSE_MS = 1_000;
   private static final long OPEN_MS_FIRST = 2_000;
 
-  private final Cluster cluster;
+  private final RetryNodes cluster;
   private final List<String> query;
   private final WatchOptions options;
   private final Queue<Event> ready = new ArrayDeque<>();
 
   /** The failures since the last block, or since the last pause. */
-  private final Map<Node, Reply> failures = new LinkedHashMap<>();
+  private final Map<TransportEndpoint, Reply> failures = new LinkedHashMap<>();
 
   private final CountDownLatch closed = new CountDownLatch(1);
-  private volatile @Nullable EventStream stream;
+  private volatile @Nullable WatchStream stream;
   private int turn = ThreadLocalRandom.current().nextInt(1 << 20);
   private long openMsMax = OPEN_MS_FIRST;
   private long connectAtMs;
@@ -42,7 +42,7 @@ public final class Watch implements AutoCloseable {
   private boolean hasOpened;
   private boolean isDisconnected;
 
-  Watch(Cluster cluster, String field, String value, WatchOptions options) {
+  Watch(RetryNodes cluster, String field, String value, WatchOptions options) {
     this.cluster = cluster;
     this.options = options;
     query = List.of(field, value, "renewals", Boolean.toString(options.hasRenewals));
@@ -60,14 +60,14 @@ public final class Watch implements AutoCloseable {
     long giveUpAtMs = Clock.nowMs() + cluster.timeoutMs;
     while (ready.isEmpty() && closed.getCount() > 0) {
       cluster.checkOpen();
-      EventStream current = stream;
+      WatchStream current = stream;
       if (current == null) {
         connect();
         continue;
       }
       try {
         take(current.next());
-      } catch (EventStream.Ended ended) {
+      } catch (WatchStream.Ended ended) {
         current.close();
         stream = null;
         if (closed.getCount() > 0 && !cluster.isClosed()) {
@@ -82,7 +82,7 @@ public final class Watch implements AutoCloseable {
   @Override
   public void close() {
     closed.countDown();
-    EventStream current = stream;
+    WatchStream current = stream;
     if (current != null) {
       current.close();
     }
@@ -95,9 +95,9 @@ public final class Watch implements AutoCloseable {
     List<String> all = new ArrayList<>(query);
     all.addAll(lastId.isEmpty() ? List.of() : List.of("after", lastId));
     Request request = Request.get("/v1/locks/watch", json -> false, all.toArray(String[]::new));
-    List<Node> nodes = cluster.endpoints();
+    List<TransportEndpoint> nodes = cluster.endpoints();
     stream =
-        EventStream.open(
+        WatchStream.open(
             cluster, nodes.get(Math.floorMod(turn++, nodes.size())), request, openMsMax);
     connectAtMs = Clock.nowMs() + PAUSE_MS / 10; // A stream may end right after its first block.
     if (closed.getCount() == 0) {
@@ -105,7 +105,7 @@ public final class Watch implements AutoCloseable {
     }
   }
 
-  private void take(EventStream.Block block) {
+  private void take(WatchStream.Block block) {
     hasOpened = true;
     failures.clear();
     if (isDisconnected && options.hasOutages) {

@@ -132,17 +132,18 @@ class ClientTest extends ClusterTest {
   void theLongestJwtFitsAKeyFileButIsNoPath(@TempDir Path folder) throws Exception {
     String jwt = "eyJ.secret-_." + "a".repeat(8_192 - 13);
     Path file = Files.writeString(folder.resolve("key"), "\ufeff" + jwt + "\r\n");
-    assertEquals(jwt, new Credentials(true, null, file, null).key());
+    assertEquals(jwt, new TransportCredentials(true, null, file, null).key());
     Exception refused =
         assertThrows(
-            IllegalArgumentException.class, () -> new Credentials(true, null, Path.of(jwt), null));
+            IllegalArgumentException.class,
+            () -> new TransportCredentials(true, null, Path.of(jwt), null));
     assertFalse(refused.toString().contains("secret"));
   }
 
   @Test
   void aRefusedKeyIsReplacedByANewOneFromItsFile(@TempDir Path folder) throws Exception {
     Path file = Files.writeString(folder.resolve("key"), "lsk_old\n");
-    Credentials credentials = new Credentials(true, null, file, null);
+    TransportCredentials credentials = new TransportCredentials(true, null, file, null);
     assertFalse(credentials.replace("lsk_old"));
     Files.writeString(file, "lsk_new\n");
     assertTrue(credentials.replace("lsk_old"));

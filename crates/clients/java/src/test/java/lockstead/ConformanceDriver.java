@@ -50,7 +50,7 @@ final class ConformanceDriver {
     String systemCa = System.getenv("SSL_CERT_FILE");
     if (systemCa != null
         && System.getenv("LOCKSTEAD_KEY") != null) { // The JVM doesn't read this variable.
-      SSLContext.setDefault(new Credentials(true, null, null, Path.of(systemCa)).tls());
+      SSLContext.setDefault(new TransportCredentials(true, null, null, Path.of(systemCa)).tls());
     }
     ConformanceDriver driver = new ConformanceDriver();
     BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));

@@ -52,10 +52,10 @@ class FencedLockTest extends ClusterTest {
     FencedLock lock = client.reentrantLock(name);
     lock.lock();
     String fence = Long.toString(lock.fence());
-    assertTrue(List.of(CallerHolds.ofThisThread().split(",")).contains(fence));
-    assertFalse(Background.start(CallerHolds::ofThisThread).task().get().contains(fence));
+    assertTrue(List.of(RegistryCallerHolds.ofThisThread().split(",")).contains(fence));
+    assertFalse(Background.start(RegistryCallerHolds::ofThisThread).task().get().contains(fence));
     lock.unlock();
-    assertFalse(CallerHolds.ofThisThread().contains(fence));
+    assertFalse(RegistryCallerHolds.ofThisThread().contains(fence));
   }
 
   @Test

@@ -74,14 +74,16 @@ class ResponsesTest {
   @Test
   void aCrowdBeginsFewHandshakesAndARenewalWaitsForNone() throws Exception {
     server = new ServerSocket(0, 100, InetAddress.getByName("127.0.0.1"));
-    Node node = Node.parse("https://127.0.0.1:" + server.getLocalPort()).orElseThrow();
-    var route = Exchange.Route.toAnyCluster(node, (cluster, leader) -> true);
+    TransportEndpoint node =
+        TransportEndpoint.parse("https://127.0.0.1:" + server.getLocalPort()).orElseThrow();
+    var route = TransportExchange.Route.toAnyCluster(node, (cluster, leader) -> true);
     Request acquire = Request.acquire(Map.of("name", "a"), Request.Rank.ACQUIRE_IN_CROWD, "");
     Request renewal = Request.renew("b", "token", 0);
-    Transport transport = new Transport(new Credentials(true, null, null, null), new Threads());
+    Transport transport =
+        new Transport(new TransportCredentials(true, null, null, null), new Threads());
     try {
       assertSame(transport.connectionsFor(acquire), transport.connectionsFor(renewal));
-      List<Exchange> crowd =
+      List<TransportExchange> crowd =
           Stream.generate(() -> transport.send(route, acquire, null)).limit(20).toList();
       assertNotSame(transport.connectionsFor(acquire), transport.connectionsFor(renewal));
       assertEquals(crowd.subList(0, 4), crowd.stream().filter(node.handshakes::enter).toList());

@@ -19,14 +19,14 @@ import org.jspecify.annotations.Nullable;
  * One connection of a watch, read as server-sent events. It reads only a little ahead of its
  * caller.
  */
-final class EventStream {
+final class WatchStream {
   /** A node sends a sign of life every 5 s. */
   private static final long SILENCE_MS_MAX = 15_000;
 
   private static final int READ_AHEAD_BYTES = 64 << 10;
   private static final Set<String> FIELDS = Set.of("event", "id", "data");
 
-  private final Node node;
+  private final TransportEndpoint node;
   private final long openMsMax;
 
   /** Bytes, a channel whenever the connection pauses, and a reply at the end. */
@@ -38,7 +38,7 @@ final class EventStream {
   private byte lastByte;
   private int blockBytes;
   private boolean isOpen;
-  private @Nullable Exchange exchange;
+  private @Nullable TransportExchange exchange;
 
   /** The lines up to an empty one. A field that is missing is empty. */
   record Block(String kind, String id, Json data) {}
@@ -53,13 +53,14 @@ final class EventStream {
     }
   }
 
-  private EventStream(Node node, long openMsMax) {
+  private WatchStream(TransportEndpoint node, long openMsMax) {
     this.node = node;
     this.openMsMax = openMsMax;
   }
 
-  static EventStream open(Cluster cluster, Node node, Request request, long openMsMax) {
-    EventStream stream = new EventStream(node, openMsMax);
+  static WatchStream open(
+      RetryNodes cluster, TransportEndpoint node, Request request, long openMsMax) {
+    WatchStream stream = new WatchStream(node, openMsMax);
     stream.exchange = cluster.stream(node, request, stream);
     stream.exchange.reply.thenAccept(stream.inbox::add);
     return stream;
@@ -94,7 +95,7 @@ final class EventStream {
       while (!unread.hasRemaining()) {
         receive();
       }
-      if (++blockBytes > HttpMessages.BODY_BYTES_MAX) {
+      if (++blockBytes > TransportMessages.BODY_BYTES_MAX) {
         throw new Ended(failure("an event is too large"));
       }
       boolean followsReturn = lastByte == '\r';

@@ -12,7 +12,7 @@ import org.jspecify.annotations.Nullable;
  * The bound on the callers with the same request that wait at the nodes, where each needs a
  * connection. Further callers queue here, in order.
  */
-final class Waiters {
+final class AdmissionWaiters {
   private static final int AT_NODES_MAX = 128;
   private static final int EXTRAS_MAX = 128;
   private static final long BORROW_MS_MAX = 1_000;
@@ -26,7 +26,7 @@ final class Waiters {
    */
   private final Set<List<?>> extras = new HashSet<>();
 
-  private record Line(Places turns, int callers) {
+  private record Line(AdmissionSemaphore turns, int callers) {
     /** Null once the last caller has left. */
     @Nullable Line plus(int more) {
       return callers + more == 0 ? null : new Line(turns, callers + more);
@@ -68,13 +68,15 @@ final class Waiters {
     List<?> key = keyOf(claim);
     Line line =
         lines.compute(
-            key, (any, old) -> old == null ? new Line(new Places(AT_NODES_MAX), 1) : old.plus(1));
-    Places turns = Objects.requireNonNull(line).turns();
+            key,
+            (any, old) ->
+                old == null ? new Line(new AdmissionSemaphore(AT_NODES_MAX), 1) : old.plus(1));
+    AdmissionSemaphore turns = Objects.requireNonNull(line).turns();
     boolean hasTurn = false;
     boolean isExtra = false;
     try {
       hasTurn = turns.tryTake();
-      isExtra = !hasTurn && CallerHolds.hasFence(holds) && addExtra(key, holds);
+      isExtra = !hasTurn && RegistryCallerHolds.hasFence(holds) && addExtra(key, holds);
       if (!hasTurn && !isExtra) {
         hasTurn = turns.take(() -> waitUntilMs);
       }

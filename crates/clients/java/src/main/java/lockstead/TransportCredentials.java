@@ -20,7 +20,7 @@ import javax.net.ssl.TrustManagerFactory;
 import org.jspecify.annotations.Nullable;
 
 /** The API key, and the certificates to trust. */
-final class Credentials {
+final class TransportCredentials {
   // A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
   private static final int KEY_FILE_BYTES_MAX = 8_192 + 64;
   private static final int CA_FILE_BYTES_MAX = 16 << 20;
@@ -31,7 +31,7 @@ final class Credentials {
   private volatile String key;
 
   /** An option wins over both variables, and LOCKSTEAD_KEY over LOCKSTEAD_KEY_FILE. */
-  Credentials(
+  TransportCredentials(
       boolean isHttps,
       @Nullable String givenKey,
       @Nullable Path givenFile,

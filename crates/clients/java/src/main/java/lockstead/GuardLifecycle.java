@@ -17,7 +17,7 @@ import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
 /** The parts of a client, and the steps that need several of them. */
-final class Engine {
+final class GuardLifecycle {
   /** The shortest TTL that a cluster grants. */
   private static final long KEEP_MS_MIN = 100;
 
@@ -26,24 +26,25 @@ final class Engine {
   /** How often a closed client checks whether its last lock has ended. */
   private static final long LOOK_MS = 100;
 
-  final Cluster cluster;
-  final Chores chores;
+  final RetryNodes cluster;
+  final CleanupQueue chores;
   final Renewer renewer;
   final Admission admission;
-  final Waiters waiters = new Waiters();
+  final AdmissionWaiters waiters = new AdmissionWaiters();
   final Map<String, String> labels = Host.labels();
 
   private final AtomicLong allowedKeepMs = new AtomicLong(KEEP_MS_MIN);
 
   /** The locks that were held at the client's close. They stay here after they have ended. */
-  private final Set<Lease> heldAtClose = ConcurrentHashMap.newKeySet();
+  private final Set<RegistryLease> heldAtClose = ConcurrentHashMap.newKeySet();
 
   /** How many guards have left the renewer, and are sending their last request. */
   private final AtomicInteger endsUnderWay = new AtomicInteger();
 
   static {
     // A class that is first needed while the heap is full stays unusable for good.
-    for (Class<?> needed : List.of(CallerHolds.class, Log.class, LostReason.class, Text.class)) {
+    for (Class<?> needed :
+        List.of(RegistryCallerHolds.class, Log.class, LostReason.class, Text.class)) {
       try {
         MethodHandles.lookup().ensureInitialized(needed);
       } catch (IllegalAccessException e) {
@@ -52,20 +53,20 @@ final class Engine {
     }
   }
 
-  Engine(Cluster cluster) {
+  GuardLifecycle(RetryNodes cluster) {
     this.cluster = cluster;
     admission = new Admission(cluster);
-    chores = new Chores(cluster);
+    chores = new CleanupQueue(cluster);
     renewer = new Renewer(cluster);
   }
 
   Grant acquire(Claim claim) throws InterruptedException {
     Claim.require(claim.options().keepMs() == 0, "keep needs a guard: use lock");
-    Owners.Flight flight = Owners.beginAcquire(claim);
+    Registry.Flight flight = Registry.beginAcquire(claim);
     Grant grant = null;
     try {
-      Acquisition acquisition = new Acquisition(this, claim, flight);
-      CallerHolds.noteBareAcquire();
+      AcquireCall acquisition = new AcquireCall(this, claim, flight);
+      RegistryCallerHolds.noteBareAcquire();
       grant = new Grant(acquisition.run().body());
       return grant;
     } finally {
@@ -73,14 +74,14 @@ final class Engine {
     }
   }
 
-  Guard lock(Claim asked, Lease.Scope scope) throws InterruptedException {
+  Guard lock(Claim asked, RegistryLease.Scope scope) throws InterruptedException {
     Claim claim = checkKeep(asked);
-    Owners.Flight flight = Owners.beginAcquire(claim);
-    Owners.Entry owner = flight.entry;
-    Lease lease = null;
+    Registry.Flight flight = Registry.beginAcquire(claim);
+    Registry.Entry owner = flight.entry;
+    RegistryLease lease = null;
     try {
-      Reply granted = new Acquisition(this, claim, flight).run();
-      lease = new Lease(claim, scope, new Grant(granted.body()), granted, cluster);
+      Reply granted = new AcquireCall(this, claim, flight).run();
+      lease = new RegistryLease(claim, scope, new Grant(granted.body()), granted, cluster);
     } finally {
       owner.endAcquire(flight, lease == null ? null : lease.grant, lease);
     }
@@ -96,17 +97,17 @@ final class Engine {
     return guard;
   }
 
-  private void keepAlive(Lease lease) {
-    CallerHolds.add(lease);
+  private void keepAlive(RegistryLease lease) {
+    RegistryCallerHolds.add(lease);
     if (!lease.isHeld()) { // A release by the bare token may have come first.
-      CallerHolds.remove(lease);
+      RegistryCallerHolds.remove(lease);
     }
     renewer.add(lease);
     cluster.checkOpen(); // A close may have missed this lease.
   }
 
   /** Stops the renewals. Returns false if that has happened before, or else needs a finishEnd. */
-  boolean beginEnd(Lease lease) {
+  boolean beginEnd(RegistryLease lease) {
     endsUnderWay.incrementAndGet();
     renewer.remove(lease);
     boolean isFirst = lease.end();
@@ -130,7 +131,7 @@ final class Engine {
       return claim;
     }
     long waitUntilMs = Clock.nowMs() + claim.options().waitMs();
-    Call call = new Call(cluster, waitUntilMs + cluster.timeoutMs);
+    RetryLoop call = new RetryLoop(cluster, waitUntilMs + cluster.timeoutMs);
     Reply reply = call.ask(Request.keep(claim.name(), "0".repeat(32), keepMs));
     if (reply.is("invalid_ttl")) {
       throw keepTooLong(keepMs, reply, "");
@@ -145,8 +146,8 @@ final class Engine {
   /**
    * Marks the work as done, and renews the lock one last time. It tries while the lock is valid.
    */
-  void keep(Lease lease, long restMs) {
-    Call call = Call.toEnd(cluster, lease.deadlineMs());
+  void keep(RegistryLease lease, long restMs) {
+    RetryLoop call = RetryLoop.toEnd(cluster, lease.deadlineMs());
     Function<Long, Reply> keepFor =
         lengthMs ->
             Threads.uninterruptibly(
@@ -174,7 +175,7 @@ final class Engine {
   }
 
   /** Releases a token. An interrupt doesn't stop it. */
-  void release(Request release, Call call) {
+  void release(Request release, RetryLoop call) {
     if (!Threads.uninterruptibly(() -> admission.releases.take(call::deadlineMs))) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's releases, so nothing was sent");
@@ -191,9 +192,9 @@ final class Engine {
   }
 
   /** Releases a run of a job as done. It tries while the lock is valid. */
-  void recordSuccess(Lease lease) {
+  void recordSuccess(RegistryLease lease) {
     Grant grant = lease.grant;
-    Call call = Call.toEnd(cluster, lease.deadlineMs());
+    RetryLoop call = RetryLoop.toEnd(cluster, lease.deadlineMs());
     try {
       Request release = Request.release(grant.name(), grant.token(), "done");
       Threads.uninterruptibly(() -> call.release(release)).orThrow();
@@ -212,9 +213,9 @@ final class Engine {
     }
   }
 
-  private boolean hasSucceeded(Lease lease) {
+  private boolean hasSucceeded(RegistryLease lease) {
     Grant grant = lease.grant;
-    Call call = Call.toEnd(cluster, Clock.nowMs() + cluster.timeoutMs);
+    RetryLoop call = RetryLoop.toEnd(cluster, Clock.nowMs() + cluster.timeoutMs);
     try {
       Reply record = Threads.uninterruptibly(() -> call.ask(Request.job(grant.name())));
       return record.isSuccess()
@@ -226,9 +227,9 @@ final class Engine {
 
   void close() {
     cluster.close();
-    List<Lease> held = renewer.leases().stream().filter(Lease::isHeld).toList();
+    List<RegistryLease> held = renewer.leases().stream().filter(RegistryLease::isHeld).toList();
     heldAtClose.addAll(held);
-    for (Lease lease : held) {
+    for (RegistryLease lease : held) {
       if (!lease.outlastsClient()) {
         lease.lose(LostReason.EXPIRED, "its client was closed");
       } else if (!lease.isOfAdapter()) {
@@ -252,14 +253,14 @@ final class Engine {
     return heldAtClose.stream()
         .filter(lease -> lease.stopsAtLoss && lease.isReportedLost())
         .findAny()
-        .map(Lease::reportedLoss)
+        .map(RegistryLease::reportedLoss)
         .orElse(null);
   }
 
-  private static void warnOfLocksThatOutlast(List<Lease> held) {
+  private static void warnOfLocksThatOutlast(List<RegistryLease> held) {
     List<String> names =
         held.stream()
-            .filter(Lease::outlastsClient)
+            .filter(RegistryLease::outlastsClient)
             .limit(NAMES_SHOWN_MAX)
             .map(lease -> Text.quote(lease.grant.name()))
             .toList();
@@ -275,7 +276,7 @@ final class Engine {
   /** Whether a lock still needs the threads and connections of the closed client. */
   private boolean isUsed() {
     // A guard is counted before it leaves the renewer, so this order misses none.
-    return renewer.leases().stream().anyMatch(Lease::isHeld) || endsUnderWay.get() > 0;
+    return renewer.leases().stream().anyMatch(RegistryLease::isHeld) || endsUnderWay.get() > 0;
   }
 
   private void shutDownWhenUnused() {

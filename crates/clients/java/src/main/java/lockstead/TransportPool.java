@@ -12,14 +12,14 @@ import org.jspecify.annotations.Nullable;
  * The connections between two requests. The newest is used first, so that those which are not
  * needed grow old.
  */
-final class IdleConnections {
+final class TransportPool {
   /** An older one could reach its limit just as a request is sent. */
-  private static final long AGE_MS_MAX = Connections.SILENCE_MS_MAX - 2_000;
+  private static final long AGE_MS_MAX = TransportConnections.SILENCE_MS_MAX - 2_000;
 
   /** Up to how many idle connections one with a spared descriptor is kept. */
   private static final int SPARED_MAX = 4;
 
-  private final Map<Node, Deque<Idle>> byNode = new HashMap<>();
+  private final Map<TransportEndpoint, Deque<Idle>> byNode = new HashMap<>();
 
   /** {@code isSpared} says that it has one of the file descriptors that waiters leave to others. */
   record Connection(IOSession session, boolean isSpared) {
@@ -33,7 +33,7 @@ final class IdleConnections {
   /**
    * A waiter in a crowd leaves one to renewals, in case the program needs all other descriptors.
    */
-  synchronized @Nullable Connection take(Node node, Request.Rank rank) {
+  synchronized @Nullable Connection take(TransportEndpoint node, Request.Rank rank) {
     closeOlder(node, Clock.nowMs() - AGE_MS_MAX);
     Deque<Idle> idle = byNode.get(node);
     while (idle != null && !idle.isEmpty()) {
@@ -50,7 +50,7 @@ final class IdleConnections {
     return null;
   }
 
-  synchronized void put(Node node, Connection connection) {
+  synchronized void put(TransportEndpoint node, Connection connection) {
     long nowMs = Clock.nowMs();
     if (!byNode.containsKey(node)) { // Over time, a cluster can have any number of addresses.
       byNode.keySet().forEach(other -> closeOlder(other, nowMs - AGE_MS_MAX));
@@ -65,7 +65,7 @@ final class IdleConnections {
   }
 
   /** Closes those that have had no response after this time. */
-  synchronized void closeOlder(Node node, long sinceMs) {
+  synchronized void closeOlder(TransportEndpoint node, long sinceMs) {
     Deque<Idle> idle = byNode.get(node);
     while (idle != null && !idle.isEmpty() && idle.getFirst().sinceMs() <= sinceMs) {
       idle.removeFirst().connection().close();

@@ -16,7 +16,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /** The time zone of a scheduled job, as a node wants it: by its IANA name. */
-final class Zones {
+final class JobsZone {
   private static final int HOUR_MINUTES = 60;
   private static final int DAY_HOURS = 24;
 
@@ -24,7 +24,7 @@ final class Zones {
   private static final Pattern RULE_OFFSET =
       Pattern.compile("(?:<[^>]*>|[A-Za-z]+)([+-]?)(\\d{1,2})(?::(\\d\\d))?");
 
-  private Zones() {}
+  private JobsZone() {}
 
   /** A bare offset, such as GMT+8, gets the name of a zone that has it all year: Etc/GMT-8. */
   static String nameOf(ZoneId zone) {

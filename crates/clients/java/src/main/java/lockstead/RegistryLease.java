@@ -24,7 +24,7 @@ import org.jspecify.annotations.Nullable;
  *       held, renewed and released.
  * </ol>
  */
-final class Lease {
+final class RegistryLease {
   final Claim claim;
   final Grant grant;
   final long grantedAtMs = Clock.nowMs();
@@ -46,7 +46,7 @@ final class Lease {
   /** The work has seen a loss, or listens for one. So a reported loss may have cut it short. */
   volatile boolean stopsAtLoss;
 
-  private final Cluster cluster;
+  private final RetryNodes cluster;
   private final boolean isOfElection;
   private final ReentrantLock lock = new ReentrantLock();
   private final List<Callback> callbacks = new ArrayList<>();
@@ -72,7 +72,7 @@ final class Lease {
     }
   }
 
-  Lease(Claim claim, Scope scope, Grant grant, Reply granted, Cluster cluster) {
+  RegistryLease(Claim claim, Scope scope, Grant grant, Reply granted, RetryNodes cluster) {
     this.claim = claim;
     this.grant = grant;
     this.cluster = cluster;
@@ -164,7 +164,7 @@ final class Lease {
     } finally {
       lock.unlock();
     }
-    CallerHolds.remove(this);
+    RegistryCallerHolds.remove(this);
     Log.later(WARNING, found.message(), null); // It comes first, because a callback may exit.
     startCallbacks();
   }
@@ -250,7 +250,7 @@ final class Lease {
 
   /** Stops the renewals. Returns false if that has happened before. */
   boolean end() {
-    CallerHolds.remove(this);
+    RegistryCallerHolds.remove(this);
     isHeld();
     lock.lock();
     try {

@@ -13,14 +13,14 @@ import java.util.Optional;
 /**
  * An address to send requests to, and how it has behaved lately. Times are those of {@link Clock}.
  */
-final class Node {
+final class TransportEndpoint {
   private static final long TROUBLE_MS = 10_000;
 
   final URI uri;
   final String url;
   final String pathPrefix;
-  final HostName host;
-  final Handshakes handshakes = new Handshakes();
+  final TransportDns host;
+  final TransportHandshakes handshakes = new TransportHandshakes();
 
   /** Other nodes are asked first until then. */
   volatile long troubledUntilMs;
@@ -32,21 +32,21 @@ final class Node {
   volatile boolean isForeign;
 
   /** The further addresses of its host name. Its own connections go to the first. */
-  volatile List<Node> alternatives = List.of();
+  volatile List<TransportEndpoint> alternatives = List.of();
 
-  private Node(String url) throws URISyntaxException {
+  private TransportEndpoint(String url) throws URISyntaxException {
     this.url = url;
     uri = new URI(url);
     pathPrefix = new URI(uri.toASCIIString()).getRawPath();
-    host = new HostName(uri.getHost());
+    host = new TransportDns(uri.getHost());
   }
 
   /** Reads a list of endpoints. No error shows one, because it may contain a password. */
-  static List<Node> parseAll(String endpoints) {
-    Map<String, Node> nodes = new LinkedHashMap<>();
+  static List<TransportEndpoint> parseAll(String endpoints) {
+    Map<String, TransportEndpoint> nodes = new LinkedHashMap<>();
     for (String text : endpoints.split("[,\\s]+", -1)) {
       if (!text.isEmpty()) {
-        Node node =
+        TransportEndpoint node =
             parse(text)
                 .orElseThrow(() ->
                     new IllegalArgumentException(
@@ -60,12 +60,12 @@ final class Node {
     Claim.require(
         !nodes.isEmpty(),
         "endpoints or LOCKSTEAD_ENDPOINTS is empty: give an address like http://10.0.0.1:7401");
-    long schemes = nodes.values().stream().map(Node::isHttps).distinct().count();
+    long schemes = nodes.values().stream().map(TransportEndpoint::isHttps).distinct().count();
     Claim.require(schemes == 1, "the endpoints must be all https or all http");
     return List.copyOf(nodes.values());
   }
 
-  static Optional<Node> parse(String text) {
+  static Optional<TransportEndpoint> parse(String text) {
     try {
       URI uri = new URI(text.contains("://") ? text : "http://" + text);
       String scheme = String.valueOf(uri.getScheme()).toLowerCase(Locale.ROOT);
@@ -80,7 +80,8 @@ final class Node {
       if (uri.getRawUserInfo() != null) {
         Log.warnOnce("the user and password in an endpoint are ignored");
       }
-      return Optional.of(new Node(urlOf(scheme, uri.getHost(), uri).replaceFirst("/+$", "")));
+      return Optional.of(
+          new TransportEndpoint(urlOf(scheme, uri.getHost(), uri).replaceFirst("/+$", "")));
     } catch (URISyntaxException e) {
       return Optional.empty();
     }
@@ -119,7 +120,7 @@ final class Node {
   }
 
   void updateAlternatives() {
-    List<Node> found = new ArrayList<>();
+    List<TransportEndpoint> found = new ArrayList<>();
     List<InetAddress> addresses = host.addresses();
     for (int i = 1; i < addresses.size(); i++) {
       String ip = addresses.get(i).getHostAddress();

@@ -30,7 +30,7 @@ import org.jspecify.annotations.Nullable;
  * <p>The library's own pool is not used. It looks a name up in the calling thread, and can't close
  * the idle connections to one node.
  */
-final class Connections {
+final class TransportConnections {
   /** Nodes close a connection after 75 s of silence, and proxies after a minute. */
   static final long SILENCE_MS_MAX = 30_000;
 
@@ -43,7 +43,7 @@ final class Connections {
           .setSoTimeout(Timeout.ofMilliseconds(SILENCE_MS_MAX))
           .build();
 
-  final IdleConnections idle = new IdleConnections();
+  final TransportPool idle = new TransportPool();
   final Descriptors descriptors = new Descriptors();
 
   private final @Nullable SSLContext tls;
@@ -58,7 +58,7 @@ final class Connections {
     void cannotConnect(Exception cause);
   }
 
-  Connections(@Nullable SSLContext tls, Threads threads) {
+  TransportConnections(@Nullable SSLContext tls, Threads threads) {
     this.tls = tls;
     var http =
         new ClientHttp1StreamDuplexerFactory(
@@ -101,7 +101,7 @@ final class Connections {
   }
 
   /** Begins a connection. To give it up, cancel the future. */
-  Future<?> open(Node node, InetAddress address, Receiver receiver) {
+  Future<?> open(TransportEndpoint node, InetAddress address, Receiver receiver) {
     NamedEndpoint name = new Host(node.host.name, node.port());
     FutureCallback<IOSession> callback =
         new FutureCallback<>() {
@@ -136,7 +136,7 @@ final class Connections {
         callback);
   }
 
-  private static void nameHost(SSLEngine engine, HostName host) {
+  private static void nameHost(SSLEngine engine, TransportDns host) {
     SSLParameters parameters = engine.getSSLParameters();
     parameters.setEndpointIdentificationAlgorithm("HTTPS");
     // On its own, the JDK sends only names with a dot.

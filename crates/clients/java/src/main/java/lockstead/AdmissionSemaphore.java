@@ -14,14 +14,14 @@ import java.util.function.LongSupplier;
  * <p>The JDK's walks its whole queue whenever a waiter gives up. In a surge of virtual threads that
  * takes all the CPU, and starves the callers that have a place.
  */
-final class Places {
+final class AdmissionSemaphore {
   private final ReentrantLock lock = new ReentrantLock();
   private final Set<CountDownLatch> queue = new LinkedHashSet<>();
 
   /** Negative for a while after the size has shrunk. Never positive while callers are queued. */
   private int free;
 
-  Places(int size) {
+  AdmissionSemaphore(int size) {
     free = size;
   }
 

@@ -12,7 +12,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 @EnabledIfEnvironmentVariable(named = "LOCKSTEAD_ENDPOINTS", matches = ".+")
-class ZonesTest extends AdapterTest {
+class JobsZoneTest extends AdapterTest {
   private static final LockOptions AT_NINE = LockOptions.defaults().schedule("0 9 * * *");
 
   @ParameterizedTest
@@ -49,6 +49,6 @@ class ZonesTest extends AdapterTest {
     "@daily, Asia/Tokyo, true"
   })
   void onlyAZoneThatShiftsThePeriodsCounts(String schedule, ZoneId zone, boolean shifts) {
-    assertEquals(shifts, Zones.giveOtherPeriods(schedule, ZoneId.of("UTC"), zone));
+    assertEquals(shifts, JobsZone.giveOtherPeriods(schedule, ZoneId.of("UTC"), zone));
   }
 }

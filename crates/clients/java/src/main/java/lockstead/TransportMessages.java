@@ -24,17 +24,17 @@ import org.jspecify.annotations.Nullable;
 /**
  * The HTTP request and response of an exchange. HttpCore writes and reads them in the I/O thread.
  */
-final class HttpMessages implements AsyncClientExchangeHandler {
+final class TransportMessages implements AsyncClientExchangeHandler {
   /** Also the limit for one event of a stream. */
   static final int BODY_BYTES_MAX = 32 << 20;
 
   private static final ContentType JSON = ContentType.create("application/json");
 
-  private final Exchange exchange;
+  private final TransportExchange exchange;
   private final String key;
   private final ByteArrayOutputStream body = new ByteArrayOutputStream(0);
   private ByteBuffer unsent = ByteBuffer.allocate(0);
-  private @Nullable EventStream stream;
+  private @Nullable WatchStream stream;
   private volatile @Nullable HttpResponse head;
   private volatile boolean isSent;
 
@@ -44,7 +44,7 @@ final class HttpMessages implements AsyncClientExchangeHandler {
    */
   record Response(int status, String cluster, String leader, @Nullable Json body) {}
 
-  HttpMessages(Exchange exchange, String key, @Nullable EventStream stream) {
+  TransportMessages(TransportExchange exchange, String key, @Nullable WatchStream stream) {
     this.exchange = exchange;
     this.key = key;
     this.stream = stream;
@@ -65,7 +65,7 @@ final class HttpMessages implements AsyncClientExchangeHandler {
     isSent = true;
     exchange.leaveHandshakes();
     Request request = exchange.request;
-    Node node = exchange.node();
+    TransportEndpoint node = exchange.node();
     boolean isGet = request.body().isEmpty();
     HttpRequest message =
         new BasicHttpRequest(isGet ? "GET" : "POST", null, null, node.pathPrefix + request.path());

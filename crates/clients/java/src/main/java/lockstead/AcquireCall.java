@@ -21,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  *       the ID is cancelled and never used again.
  * </ol>
  */
-final class Acquisition {
+final class AcquireCall {
   private static final long POLL_MS_MAX = 5_000;
 
   /** The wait of a request that borrows a connection. */
@@ -31,9 +31,9 @@ final class Acquisition {
   private static final int LABEL_BYTES_MAX = 256;
   private static final SecureRandom RANDOM = new SecureRandom();
 
-  private final Engine engine;
+  private final GuardLifecycle engine;
   private final Claim claim;
-  private final Owners.Flight flight;
+  private final Registry.Flight flight;
   private final Map<String, Object> fields;
   private final String holds;
   private final long begunMs = Clock.nowMs();
@@ -51,13 +51,13 @@ final class Acquisition {
   private boolean hasPlace;
 
   /** A nested acquire sends no labels, because they would replace those of the outer one. */
-  Acquisition(Engine engine, Claim claim, Owners.Flight flight) {
+  AcquireCall(GuardLifecycle engine, Claim claim, Registry.Flight flight) {
     this.engine = engine;
     this.claim = claim;
     this.flight = flight;
     LockOptions options = claim.options();
     deadlineMs = begunMs + options.waitMs() + engine.cluster.timeoutMs;
-    holds = options.waitMs() > 0 ? CallerHolds.ofThisThread() : "";
+    holds = options.waitMs() > 0 ? RegistryCallerHolds.ofThisThread() : "";
     fields = claim.target();
     fields.putAll(options.fields());
     if (options.has("owner")) {
@@ -68,7 +68,7 @@ final class Acquisition {
       fields.put("unless_done", true);
     }
     if (options.has("schedule")) {
-      fields.putAll(Zones.defaultFor(claim.name(), options));
+      fields.putAll(JobsZone.defaultFor(claim.name(), options));
       fields.putIfAbsent("at", Instant.now().toString());
     }
     if (!flight.entry.isHeld()) {
@@ -131,7 +131,7 @@ final class Acquisition {
     RANDOM.nextBytes(random);
     String requestId = HexFormat.of().formatHex(random);
     fields.put("request_id", requestId);
-    Call call = new Call(engine.cluster, deadlineMs);
+    RetryLoop call = new RetryLoop(engine.cluster, deadlineMs);
     Reply granted = null;
     boolean isLate = false;
     try {
@@ -153,7 +153,7 @@ final class Acquisition {
   /**
    * Asks until the lock is granted, the wait is over, or the cluster refuses for another reason.
    */
-  private Reply poll(Call call) throws InterruptedException {
+  private Reply poll(RetryLoop call) throws InterruptedException {
     // A busy client first tries without a wait, so that a free lock needs no connection of its own.
     Reply reply =
         isQuiet && Clock.nowMs() < waitUntilMs
@@ -171,7 +171,7 @@ final class Acquisition {
     }
   }
 
-  private Reply pollOnce(Call call) throws InterruptedException {
+  private Reply pollOnce(RetryLoop call) throws InterruptedException {
     Reply reply =
         call.ask(() -> {
           isBorrowing = call.isStarved() && engine.waiters.mayBorrow();

@@ -10,15 +10,15 @@ import java.util.concurrent.RejectedExecutionException;
  * Cancels and releases that no caller waits for. Each is repeated until a node answers it, for up
  * to an hour.
  */
-final class Chores {
+final class CleanupQueue {
   private static final long TRY_MS_MAX = 3_600_000;
   private static final int UNDER_WAY_MAX = 8;
   private static final int QUEUE_LENGTH_MAX = 10_000;
 
-  private final Cluster cluster;
+  private final RetryNodes cluster;
   private final ExecutorService pool;
 
-  Chores(Cluster cluster) {
+  CleanupQueue(RetryNodes cluster) {
     this.cluster = cluster;
     pool = cluster.threads.pool("chores", UNDER_WAY_MAX, QUEUE_LENGTH_MAX);
   }
@@ -42,7 +42,7 @@ final class Chores {
 
   private void send(String name, Request request, long deadlineMs) {
     try {
-      Reply reply = Threads.uninterruptibly(() -> new Call(cluster, deadlineMs).ask(request));
+      Reply reply = Threads.uninterruptibly(() -> new RetryLoop(cluster, deadlineMs).ask(request));
       if (!reply.is("not_holder")) {
         reply.orThrow();
       }

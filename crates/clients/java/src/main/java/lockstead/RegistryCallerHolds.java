@@ -15,7 +15,7 @@ import java.util.Set;
  * <p>It uses no thread-local, because any thread may end a lease, and because a thread of a pool
  * would keep the class loader of an application that was redeployed.
  */
-final class CallerHolds {
+final class RegistryCallerHolds {
   private static final int FENCES_MAX = 32;
 
   /** The fencing token of each {@code lockstead exec} around this process. */
@@ -25,27 +25,27 @@ final class CallerHolds {
           .map(word -> Long.valueOf(word.substring(word.indexOf(':') + 1)))
           .toList();
 
-  private static final Map<Thread, Set<Lease>> BOUND = new HashMap<>();
+  private static final Map<Thread, Set<RegistryLease>> BOUND = new HashMap<>();
 
   /** These give only a guess, because their thread may have handed them on. */
-  private static final Map<Thread, Set<Lease>> GUARDS = new HashMap<>();
+  private static final Map<Thread, Set<RegistryLease>> GUARDS = new HashMap<>();
 
   /** It stays true, because the client doesn't see such a hold end. */
   private static volatile boolean hasAskedForBareToken;
 
-  private CallerHolds() {}
+  private RegistryCallerHolds() {}
 
   static void noteBareAcquire() {
     hasAskedForBareToken = true;
   }
 
-  static synchronized void add(Lease lease) {
+  static synchronized void add(RegistryLease lease) {
     mapOf(lease).computeIfAbsent(lease.taker, any -> new LinkedHashSet<>()).add(lease);
   }
 
   /** It allocates nothing, because a lease may be lost while the heap is full. */
-  static synchronized void remove(Lease lease) {
-    Set<Lease> own = mapOf(lease).get(lease.taker);
+  static synchronized void remove(RegistryLease lease) {
+    Set<RegistryLease> own = mapOf(lease).get(lease.taker);
     if (own != null && own.remove(lease) && own.isEmpty()) {
       mapOf(lease).remove(lease.taker);
     }
@@ -76,8 +76,8 @@ final class CallerHolds {
   }
 
   /** It stops once there are too many, since a thread may have thousands of guards. */
-  private static void addFences(Set<Lease> leases, Set<Long> fences) {
-    for (Lease lease : leases) {
+  private static void addFences(Set<RegistryLease> leases, Set<Long> fences) {
+    for (RegistryLease lease : leases) {
       if (fences.size() > FENCES_MAX) {
         return;
       }
@@ -85,7 +85,7 @@ final class CallerHolds {
     }
   }
 
-  private static Map<Thread, Set<Lease>> mapOf(Lease lease) {
+  private static Map<Thread, Set<RegistryLease>> mapOf(RegistryLease lease) {
     return lease.endsWithTaker ? BOUND : GUARDS;
   }
 }

@@ -11,7 +11,7 @@ import javax.net.ssl.SNIHostName;
  * The host of a node, and its IP addresses. The last ones are kept, so that a DNS outage costs no
  * lock. Each new connection still asks for the name, so a node that has moved is found.
  */
-final class HostName {
+final class TransportDns {
   /** How long a look-up may take before the last addresses are used. */
   private static final long HEAD_START_MS = 250;
 
@@ -24,7 +24,7 @@ final class HostName {
   private CompletableFuture<?> known = new CompletableFuture<>();
   private long begunMs;
 
-  HostName(String inUrl) {
+  TransportDns(String inUrl) {
     name = inUrl.replaceAll("[\\[\\]]", "");
     isIpAddress = inUrl.startsWith("[") || inUrl.matches("[\\d.]+");
   }

@@ -10,7 +10,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
 import javax.net.ssl.SSLException;
-import lockstead.IdleConnections.Connection;
+import lockstead.TransportPool.Connection;
 import org.apache.hc.core5.http.MessageConstraintException;
 import org.apache.hc.core5.http.nio.command.RequestExecutionCommand;
 import org.apache.hc.core5.reactor.Command;
@@ -27,7 +27,7 @@ import org.jspecify.annotations.Nullable;
  *       that waits.
  * </ol>
  */
-final class Exchange implements Connections.Receiver {
+final class TransportExchange implements TransportConnections.Receiver {
   /** HttpCore's quote of a status line that begins with control characters. */
   private static final Pattern TLS_ALERT = Pattern.compile("<(\\[0x\\p{XDigit}+]){3}");
 
@@ -42,9 +42,9 @@ final class Exchange implements Connections.Receiver {
 
   private final Transport transport;
   private final String key;
-  private final HttpMessages messages;
+  private final TransportMessages messages;
   private final AtomicReference<@Nullable Connection> connection = new AtomicReference<>();
-  private volatile @Nullable Connections connections;
+  private volatile @Nullable TransportConnections connections;
   private volatile @Nullable Future<?> connecting;
   private volatile boolean hasSparedDescriptor;
 
@@ -60,21 +60,23 @@ final class Exchange implements Connections.Receiver {
    * @param cluster empty if any will do
    * @param observer sees the reply before the sender does, unless the exchange is cancelled
    */
-  record Route(Node node, String cluster, Listener listener, Consumer<Reply> observer) {
-    static Route toAnyCluster(Node node, Listener listener) {
+  record Route(
+      TransportEndpoint node, String cluster, Listener listener, Consumer<Reply> observer) {
+    static Route toAnyCluster(TransportEndpoint node, Listener listener) {
       return new Route(node, "", listener, reply -> {});
     }
   }
 
-  Exchange(Transport transport, Route route, Request request, @Nullable EventStream stream) {
+  TransportExchange(
+      Transport transport, Route route, Request request, @Nullable WatchStream stream) {
     this.transport = transport;
     this.route = route;
     this.request = request;
     key = request.path().equals(Request.LIVEZ.path()) ? "" : transport.credentials.key();
-    messages = new HttpMessages(this, key, stream);
+    messages = new TransportMessages(this, key, stream);
   }
 
-  Node node() {
+  TransportEndpoint node() {
     return route.node();
   }
 
@@ -102,7 +104,7 @@ final class Exchange implements Connections.Receiver {
       return;
     }
     try {
-      Connections current = transport.connectionsFor(request);
+      TransportConnections current = transport.connectionsFor(request);
       connections = current;
       Connection idle = current.idle.take(node(), request.rank());
       if (idle != null) {
@@ -115,7 +117,7 @@ final class Exchange implements Connections.Receiver {
     }
   }
 
-  private void connect(Connections current) {
+  private void connect(TransportConnections current) {
     if (reply.isDone()) {
       return;
     }
@@ -171,7 +173,7 @@ final class Exchange implements Connections.Receiver {
   }
 
   private void closeOlderConnections() {
-    Connections used = connections;
+    TransportConnections used = connections;
     // A wait for a look-up or for a turn says nothing about the other connections.
     if (used != null && (isSent() || connecting != null)) {
       used.idle.closeOlder(node(), sentMs);
@@ -196,11 +198,11 @@ final class Exchange implements Connections.Receiver {
     }
   }
 
-  void receive(HttpMessages.Response response) {
+  void receive(TransportMessages.Response response) {
     end(decode(response));
   }
 
-  private Reply decode(HttpMessages.Response response) {
+  private Reply decode(TransportMessages.Response response) {
     int status = response.status();
     Json body = Objects.requireNonNullElse(response.body(), Json.EMPTY);
     Reply decoded = Reply.of(node(), sentMs, request, status, body);

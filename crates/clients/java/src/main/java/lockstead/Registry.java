@@ -24,7 +24,7 @@ import org.jspecify.annotations.Nullable;
  *       that is granted the token meanwhile waits for the release then, and asks again.
  * </ol>
  */
-final class Owners {
+final class Registry {
   private static final ReentrantLock LOCK = new ReentrantLock();
   private static final Condition RELEASED = LOCK.newCondition();
   private static final Map<Claim.Terms, Entry> ENTRIES = new HashMap<>();
@@ -32,7 +32,7 @@ final class Owners {
   /** Bare tokens whose release is in flight. */
   private static final List<String> REVOKING = new ArrayList<>();
 
-  private Owners() {}
+  private Registry() {}
 
   /**
    * Counts an acquire as in flight until {@link Entry#endAcquire}. A claim without an owner shares
@@ -65,7 +65,7 @@ final class Owners {
     locked(() -> REVOKING.add(token));
     try {
       for (Entry entry : locked(() -> List.copyOf(ENTRIES.values()))) {
-        locked(() -> entry.leasesWith(token)).forEach(Owners::loseRevoked);
+        locked(() -> entry.leasesWith(token)).forEach(Registry::loseRevoked);
       }
       release.run();
     } finally {
@@ -82,7 +82,7 @@ final class Owners {
     }
   }
 
-  private static void loseRevoked(Lease lease) {
+  private static void loseRevoked(RegistryLease lease) {
     lease.lose(LostReason.NOT_HOLDER, "this program has released its token");
   }
 
@@ -131,7 +131,7 @@ final class Owners {
   /** The guards, acquires and releases of one owner with one set of terms. */
   static final class Entry {
     private final Claim.Terms terms;
-    private final List<Lease> leases = new ArrayList<>();
+    private final List<RegistryLease> leases = new ArrayList<>();
     private final List<Flight> acquires = new ArrayList<>();
     private final Set<String> kept = new HashSet<>();
 
@@ -145,11 +145,11 @@ final class Owners {
     }
 
     boolean isHeld() {
-      return locked(() -> List.copyOf(leases)).stream().anyMatch(Lease::isHeld);
+      return locked(() -> List.copyOf(leases)).stream().anyMatch(RegistryLease::isHeld);
     }
 
     /** {@code grant} is null if the acquire has failed, and {@code lease} also for a bare token. */
-    void endAcquire(Flight flight, @Nullable Grant grant, @Nullable Lease lease) {
+    void endAcquire(Flight flight, @Nullable Grant grant, @Nullable RegistryLease lease) {
       List<Runnable> due = new ArrayList<>();
       boolean isRevoked;
       LOCK.lock();
@@ -184,19 +184,19 @@ final class Owners {
     }
 
     /** The other guards with this token will not release it. */
-    void noteKept(Lease lease) {
+    void noteKept(RegistryLease lease) {
       locked(() -> kept.add(lease.grant.token()));
     }
 
     /** Ends a guard. Its release runs now, later or never, by the rules above. */
-    void end(Lease lease, @Nullable Runnable release) {
+    void end(RegistryLease lease, @Nullable Runnable release) {
       String token = lease.grant.token();
       LOCK.lock();
       try {
         leases.remove(lease);
         if (release == null
             || kept.contains(token)
-            || leasesWith(token).stream().anyMatch(Lease::hasTimeLeft)) {
+            || leasesWith(token).stream().anyMatch(RegistryLease::hasTimeLeft)) {
           return;
         }
         if (!acquires.isEmpty()) {
@@ -226,7 +226,7 @@ final class Owners {
       }
     }
 
-    private List<Lease> leasesWith(String token) {
+    private List<RegistryLease> leasesWith(String token) {
       return leases.stream().filter(lease -> lease.grant.token().equals(token)).toList();
     }
 

@@ -22,27 +22,27 @@ import org.jspecify.annotations.Nullable;
  *       has shown that cluster's ID.
  * </ol>
  */
-final class Cluster {
+final class RetryNodes {
   private static final long LOOKUP_PAUSE_MS = 10_000;
 
   final long timeoutMs;
   final Threads threads = new Threads();
 
-  private final List<Node> endpoints;
-  private final Credentials credentials;
+  private final List<TransportEndpoint> endpoints;
+  private final TransportCredentials credentials;
   private final Transport transport;
   private final AtomicReference<@Nullable String> id = new AtomicReference<>();
   private final AtomicLong nextProbeAtMs = new AtomicLong();
   private final AtomicLong nextResolveAtMs = new AtomicLong();
   private final AtomicBoolean isShutDown = new AtomicBoolean();
   private volatile String leaderUrl = "";
-  private volatile @Nullable Node namedLeader;
-  private volatile @Nullable Node lastAnswered;
+  private volatile @Nullable TransportEndpoint namedLeader;
+  private volatile @Nullable TransportEndpoint lastAnswered;
   private volatile long roundTripMs;
   private volatile boolean isClosed;
   private volatile boolean isClosedInShutdown;
 
-  Cluster(List<Node> endpoints, Credentials credentials, long timeoutMs) {
+  RetryNodes(List<TransportEndpoint> endpoints, TransportCredentials credentials, long timeoutMs) {
     this.endpoints = endpoints;
     this.credentials = credentials;
     this.timeoutMs = timeoutMs;
@@ -51,21 +51,21 @@ final class Cluster {
   }
 
   /** The addresses that the user gave, with the further addresses of their host names. */
-  List<Node> endpoints() {
-    List<Node> nodes = new ArrayList<>(endpoints);
+  List<TransportEndpoint> endpoints() {
+    List<TransportEndpoint> nodes = new ArrayList<>(endpoints);
     endpoints.forEach(endpoint -> nodes.addAll(endpoint.alternatives));
     return nodes;
   }
 
   /** All addresses, the most promising first. */
-  List<Node> nodes() {
-    List<Node> nodes = endpoints();
-    Node named = namedLeader;
+  List<TransportEndpoint> nodes() {
+    List<TransportEndpoint> nodes = endpoints();
+    TransportEndpoint named = namedLeader;
     if (named != null) {
       nodes.add(named);
     }
     // The ranks are read once, because other threads change them.
-    Map<Node, Long> ranks = new HashMap<>();
+    Map<TransportEndpoint, Long> ranks = new HashMap<>();
     nodes.forEach(node -> ranks.put(node, rankOf(node)));
     nodes.sort(Comparator.comparingLong(node -> ranks.getOrDefault(node, 0L)));
     return nodes;
@@ -75,7 +75,7 @@ final class Cluster {
    * Puts a node last. It is preferred again only once a response says so, however late the next
    * call comes.
    */
-  void passOver(Node node) {
+  void passOver(TransportEndpoint node) {
     node.noteTrouble();
     if (node.url.equals(leaderUrl)) {
       leaderUrl = "";
@@ -86,7 +86,7 @@ final class Cluster {
   }
 
   /** Of the other nodes, the one whose last trouble is the longest ago comes first. */
-  private long rankOf(Node node) {
+  private long rankOf(TransportEndpoint node) {
     if (node.isTroubled()) {
       return node.troubledUntilMs;
     }
@@ -103,25 +103,27 @@ final class Cluster {
   }
 
   /** Sends one request, and learns from its outcome. */
-  Exchange send(Node node, Request request) {
+  TransportExchange send(TransportEndpoint node, Request request) {
     resolveNames();
     String cluster = Objects.requireNonNullElse(id.get(), "");
-    var route = new Exchange.Route(node, cluster, this::noteHeaders, reply -> note(request, reply));
+    var route =
+        new TransportExchange.Route(
+            node, cluster, this::noteHeaders, reply -> note(request, reply));
     return transport.send(route, request, null);
   }
 
   /** Opens a stream at whichever cluster the node belongs to. */
-  Exchange stream(Node node, Request request, EventStream stream) {
+  TransportExchange stream(TransportEndpoint node, Request request, WatchStream stream) {
     resolveNames();
     return transport.send(
-        Exchange.Route.toAnyCluster(node, (cluster, leader) -> true), request, stream);
+        TransportExchange.Route.toAnyCluster(node, (cluster, leader) -> true), request, stream);
   }
 
   private void note(Request request, Reply reply) {
     if (reply.kind() == Reply.Kind.STARVED) {
       return;
     }
-    Node node = reply.node();
+    TransportEndpoint node = reply.node();
     long nowMs = Clock.nowMs();
     node.isForeign = reply.is("wrong_cluster");
     if (reply.isDefinite()) {
@@ -152,7 +154,7 @@ final class Cluster {
         && credentials.mayUseOtherAddresses()
         && !isKnown(leader)
         && isDue(nextProbeAtMs)) {
-      Node.parse(leader)
+      TransportEndpoint.parse(leader)
           .filter(node -> node.isHttps() == endpoints.get(0).isHttps())
           .ifPresent(node -> probe(node, cluster));
     }
@@ -160,14 +162,15 @@ final class Cluster {
   }
 
   private boolean isKnown(String url) {
-    Node named = namedLeader;
+    TransportEndpoint named = namedLeader;
     return (named != null && named.url.equals(url))
         || endpoints().stream().anyMatch(node -> node.url.equals(url));
   }
 
-  private void probe(Node node, String cluster) {
-    var route = Exchange.Route.toAnyCluster(node, (shown, leader) -> shown.equals(cluster));
-    Exchange probe = transport.send(route, Request.LIVEZ, null);
+  private void probe(TransportEndpoint node, String cluster) {
+    var route =
+        TransportExchange.Route.toAnyCluster(node, (shown, leader) -> shown.equals(cluster));
+    TransportExchange probe = transport.send(route, Request.LIVEZ, null);
     probe.reply.thenAccept(reply -> {
       if (reply.isSuccess()) {
         namedLeader = node;
@@ -184,7 +187,7 @@ final class Cluster {
     if (!isDue(nextResolveAtMs)) {
       return;
     }
-    for (Node node : endpoints) {
+    for (TransportEndpoint node : endpoints) {
       CompletableFuture<?> known = node.host.lookUp(threads);
       if (credentials.mayUseOtherAddresses()) {
         known.thenRun(node::updateAlternatives);

@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
  *       another thread.
  * </ol>
  */
-final class Holdings {
+final class ApiThreadHolds {
   /**
    * The time that a thread gets to stop its work. It may never unlock a lock that it doesn't hold.
    */
@@ -118,7 +118,7 @@ final class Holdings {
   /**
    * Waits until the thread that has lost the lock lets others in. Returns whether it has in time.
    */
-  boolean awaitEnd(String name, long waitUntilMs, Cluster cluster) throws InterruptedException {
+  boolean awaitEnd(String name, long waitUntilMs, RetryNodes cluster) throws InterruptedException {
     Holding other = excluding.get(name);
     while (other != null && other.excludesThisThread()) {
       cluster.checkOpen();

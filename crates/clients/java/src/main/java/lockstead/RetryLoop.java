@@ -28,7 +28,7 @@ import org.jspecify.annotations.Nullable;
  *   <li>No copy is open when {@link #ask} ends.
  * </ol>
  */
-final class Call {
+final class RetryLoop {
   private static final long SILENCE_MS = 1_000;
   private static final long PAUSE_MS_MIN = 100;
   private static final long PAUSE_MS_MAX = 1_000;
@@ -36,8 +36,8 @@ final class Call {
   /** The longest sleep, so that the call soon sees new addresses, a suspend or a closed client. */
   private static final long LOOK_MS = 250;
 
-  private final Cluster cluster;
-  private final Map<Node, Tries> tries = new HashMap<>();
+  private final RetryNodes cluster;
+  private final Map<TransportEndpoint, Tries> tries = new HashMap<>();
   private final List<Copy> open = new ArrayList<>();
   private final Semaphore ended = new Semaphore(0);
   private long deadlineMs;
@@ -48,7 +48,7 @@ final class Call {
   private boolean hasWarned;
 
   /** An open request, and by how much its response may be late. */
-  private record Copy(Exchange exchange, long lateMs) {
+  private record Copy(TransportExchange exchange, long lateMs) {
     /** A node that takes no connection is left without sitting out the wait. */
     long limitMs() {
       long waitMs = exchange.request.waitMs();
@@ -63,20 +63,20 @@ final class Call {
     @Nullable Reply lastFailure;
   }
 
-  Call(Cluster cluster, long deadlineMs) {
+  RetryLoop(RetryNodes cluster, long deadlineMs) {
     this.cluster = cluster;
     this.deadlineMs = deadlineMs;
     pollLateMs = Math.max(SILENCE_MS, 3 * cluster.roundTripMs());
   }
 
   /** A call with the client's timeout. */
-  Call(Cluster cluster) {
+  RetryLoop(RetryNodes cluster) {
     this(cluster, Clock.nowMs() + cluster.timeoutMs);
   }
 
   /** A call that ends a guard's lock. It goes on after the client's close. */
-  static Call toEnd(Cluster cluster, long deadlineMs) {
-    Call call = new Call(cluster, deadlineMs);
+  static RetryLoop toEnd(RetryNodes cluster, long deadlineMs) {
+    RetryLoop call = new RetryLoop(cluster, deadlineMs);
     call.outlastsClient = true;
     return call;
   }
@@ -206,7 +206,7 @@ final class Call {
   /** Sends a copy to the node whose turn it is, if any is ready. Returns when to come back. */
   private long sendCopy(Supplier<Request> copies, long nowMs) {
     open.forEach(copy -> copy.exchange().noteSilence());
-    Node node =
+    TransportEndpoint node =
         Collections.min(cluster.nodes(), Comparator.comparingLong(each -> readyAtMs(each, nowMs)));
     if (readyAtMs(node, nowMs) > nowMs) {
       return Math.min(readyAtMs(node, nowMs), nowMs + LOOK_MS);
@@ -219,17 +219,17 @@ final class Call {
     }
     long openThere = open.stream().filter(copy -> copy.exchange().node().equals(node)).count();
     triesAt(node).nextAtMs = nowMs + (SILENCE_MS << openThere);
-    Exchange exchange = cluster.send(node, request);
+    TransportExchange exchange = cluster.send(node, request);
     open.add(new Copy(exchange, lateMs));
     exchange.reply.thenRun(ended::release);
     return waitMs > 0 ? Long.MAX_VALUE : nowMs + SILENCE_MS;
   }
 
-  private long readyAtMs(Node node, long nowMs) {
+  private long readyAtMs(TransportEndpoint node, long nowMs) {
     return Math.max(triesAt(node).nextAtMs, node.busyUntilMs > nowMs ? node.busyUntilMs : 0);
   }
 
-  private Tries triesAt(Node node) {
+  private Tries triesAt(TransportEndpoint node) {
     return tries.computeIfAbsent(node, any -> new Tries());
   }
 
@@ -251,7 +251,7 @@ final class Call {
   /** Whether the last failures of all nodes show a mistake that more time won't cure. */
   private boolean isHopeless(long triedMs) {
     Set<Reply.Kind> kinds = new HashSet<>();
-    for (Node node : cluster.nodes()) {
+    for (TransportEndpoint node : cluster.nodes()) {
       Reply failure = triesAt(node).lastFailure;
       kinds.add(failure == null ? Reply.Kind.UNKNOWN : failure.kind());
     }
@@ -268,7 +268,7 @@ final class Call {
   }
 
   private Reply giveUp() {
-    for (Node node : cluster.endpoints()) {
+    for (TransportEndpoint node : cluster.endpoints()) {
       Reply failure = triesAt(node).lastFailure;
       if (failure != null && failure.kind() == Reply.Kind.LOCAL_REFUSAL) {
         return failure;

@@ -15,7 +15,7 @@ import java.util.concurrent.locks.Lock;
  *       has ended.
  * </ol>
  */
-final class Candidate {
+final class ApiCandidate {
   private final String name;
   private final Lock presence;
   private final Map<Thread, Leadership> leaderships = new ConcurrentHashMap<>();
@@ -46,7 +46,7 @@ final class Candidate {
     }
   }
 
-  Candidate(String name, Lock presence) {
+  ApiCandidate(String name, Lock presence) {
     this.name = name;
     this.presence = presence;
   }

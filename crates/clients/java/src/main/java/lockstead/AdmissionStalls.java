@@ -6,7 +6,7 @@ import java.util.function.BooleanSupplier;
  * The time in which the program was blocked, as by the garbage collector or a CPU quota. It shows
  * as a timer that is late.
  */
-final class LagMeter {
+final class AdmissionStalls {
   /** How often it checks that the program runs. A check may be late by as much without counting. */
   private static final long TICK_MS = 10;
 
@@ -17,7 +17,7 @@ final class LagMeter {
 
   private static final long RESTING = Long.MAX_VALUE;
 
-  private final Cluster cluster;
+  private final RetryNodes cluster;
   private final BooleanSupplier isNeeded;
   private long beforeMs;
   private long dueAtMs = RESTING;
@@ -29,7 +29,7 @@ final class LagMeter {
   private long longestStallMs;
 
   /** After {@link #start}, it measures for as long as it is needed. */
-  LagMeter(Cluster cluster, BooleanSupplier isNeeded) {
+  AdmissionStalls(RetryNodes cluster, BooleanSupplier isNeeded) {
     this.cluster = cluster;
     this.isNeeded = isNeeded;
   }
