@@ -21,7 +21,7 @@ from tests.support.expect import Unexpected, expect
 from tests.support.languages import LANGUAGES, command_of
 from tests.support.link import SlowLink
 
-RENEWING = [language for language in LANGUAGES if not language.startswith("php")]
+RENEWING = [language for language in LANGUAGES if language != "php"]
 PREFIX = "guards/"
 # Longer than the 2.5 s between the renewals of a lock with the default TTL, so that the client meets each stop.
 DOWN_SECONDS = 3

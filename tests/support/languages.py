@@ -9,7 +9,7 @@ from tests.support import java_driver
 from tests.support.product import ROOT, under_test
 from tests.support.tools import GO, JAVA, NODE, PHP, RUBY, Debian, Tool, install, variables_for
 
-LANGUAGES = "go", "java", "node", "php", "php-sockets", "python", "asyncio", "ruby", "rust"
+LANGUAGES = "go", "java", "node", "php", "python", "asyncio", "ruby", "rust"
 CLIENTS = *LANGUAGES, "cli"
 DRIVER_FILES = "*/conformance.*", "go/conformance/*", "java/src/test/java/lockstead/ConformanceDriver.java"
 
@@ -33,7 +33,6 @@ TOOLS = dict.fromkeys(CLIENTS, DriverTools()) | {
     "java": DriverTools(JAVA),
     "node": DriverTools(NODE),
     "php": DriverTools(PHP),
-    "php-sockets": DriverTools(PHP),
     "ruby": DriverTools(RUBY),
 }
 
@@ -56,9 +55,6 @@ def command_of(language, binary, folder, go_options=()):
             return ["node", clients / "node" / "conformance.mjs"]
         case "php":
             return ["php", clients / "php" / "conformance.php"]
-        case "php-sockets":  # PHP's client also works without the extension curl.
-            without_curl = "disable_functions=curl_multi_init,curl_init"
-            return ["php", "-d", without_curl, clients / "php" / "conformance.php", "--without-curl"]
         case "python":
             return [*python, clients / "python" / "conformance.py"]
         case "asyncio":  # Python has two clients.

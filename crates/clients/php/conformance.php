@@ -1,7 +1,7 @@
 <?php
 
 // Does what it reads from stdin, one JSON object per line, through the public interface: the driver of the tests that
-// all clients share. With --without-curl, the client has to use plain sockets.
+// all clients share.
 
 declare(strict_types=1);
 
@@ -15,12 +15,6 @@ use Lockstead\RefusedException;
 use Lockstead\UnavailableException;
 
 require __DIR__ . '/autoload.php';
-
-if (in_array('--without-curl', $argv, true) && function_exists('curl_multi_init')) {
-    // Only a new process can disable functions.
-    pcntl_exec(PHP_BINARY, ['-d', 'disable_functions=curl_multi_init,curl_init', ...$argv]);
-    exit(1);
-}
 
 const KINDS = [
     AlreadyDoneException::class => 'held',

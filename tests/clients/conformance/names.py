@@ -79,7 +79,7 @@ def a_name_leads_past_several_dead_addresses(t):
 
 @case
 @needs_a_driver
-@not_for("php", "php-sockets", because="PHP can't look a name up in the background")
+@not_for("php", because="PHP can't look a name up in the background")
 def a_guard_fails_over_to_a_node_that_it_has_never_used_while_dns_is_silent(t):
     tunnels = {name: t.open(Disguise, t.cluster.nodes[0], port=free_port()) for name in ("alocks.test", "blocks.test")}
     with own_name_server(t) as server:

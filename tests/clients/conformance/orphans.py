@@ -114,7 +114,7 @@ def an_acquire_with_an_owner_that_fails_leaves_its_grant_to_that_owner(t):
 def after_the_outage(t, link, client):
     """Ends an outage that has lasted longer than a call. PHP has no background, and catches up in its next acquire."""
     link.requests.clear()
-    if not t.language.startswith("php"):
+    if t.language != "php":
         later = time.monotonic() + 4
         eventually("the client goes on", lambda: link.requests.clear() if time.monotonic() < later else link.requests)
     link.serve()

@@ -11,7 +11,7 @@ CALLERS = 150
 # The bursts of all clients at once would be more than the nodes can serve on a busy machine.
 BURSTING = threading.Semaphore(2)
 
-needs_many_callers = not_for("cli", "php", "php-sockets", because="it has one caller at a time")
+needs_many_callers = not_for("cli", "php", because="it has one caller at a time")
 
 
 def paused_link(t):

@@ -23,7 +23,7 @@ WARNING = "waits for itself"
 MINE = {"owner": "me", "ttl": 600}
 
 needs_guards_with_an_owner = not_for("cli", because="exec has no owner")
-needs_two_calls_at_once = not_for("php", "php-sockets", because="PHP makes one call at a time")
+needs_two_calls_at_once = not_for("php", because="PHP makes one call at a time")
 
 
 def nest(client, lock, ttl=MINE["ttl"], second=False):

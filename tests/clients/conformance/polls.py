@@ -15,7 +15,7 @@ from tests.support.messages import Request
 
 POLL_MS = 5_000
 # A poll costs these clients a new connection, so their first request only reserves a place in the queue.
-TRY_BEFORE_THEY_WAIT = "php", "php-sockets"
+TRY_BEFORE_THEY_WAIT = ("php",)
 
 
 def hold_until_the_first_poll(t: Setting, link: Link, lock: str, rule: Callable[[Request], object]) -> None:

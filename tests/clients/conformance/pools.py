@@ -161,7 +161,7 @@ def pools_get_a_lock_back_whose_answer_has_not_come_when_the_call_is_cancelled(t
 
 
 @case
-@not_for("node", "php", "php-sockets", "python", "asyncio", "ruby", because="a bare token comes without a name")
+@not_for("node", "php", "python", "asyncio", "ruby", because="a bare token comes without a name")
 def pools_give_a_bare_token_with_the_name_of_its_lock(t):
     client = t.client()
     first, second = pool = pool_of(t, 2)

@@ -42,4 +42,4 @@ def not_for(*languages, because):
 
 
 needs_a_lasting_client = not_for("cli", because="each command is a new client")
-needs_background_renewals = not_for("php", "php-sockets", because="PHP does not renew in the background")
+needs_background_renewals = not_for("php", because="PHP does not renew in the background")

@@ -31,7 +31,7 @@ TTL, TIMEOUT, LAST_TRY, POLL = 12, 30, 6, 5
 CALM, PER_FAULT = 4, POLL + 2
 WORKERS_OF_EACH, COMMON_LOCKS, BURST = 4, 6, 12
 KINDS = {"try": 5, "wait": 4, "long wait": 2, "pool": 3, "several": 2, "owner": 3, "cancel": 3, "burst": 1}
-LEFT_OUT = {"cli": {"owner", "burst"}, "php": {"cancel", "burst"}, "php-sockets": {"cancel", "burst"}}
+LEFT_OUT = {"cli": {"owner", "burst"}, "php": {"cancel", "burst"}}
 
 
 @dataclass

@@ -20,14 +20,11 @@ final class Address
     public readonly string $url;
 
     /**
-     * @param string $host      an IPv6 address has its brackets
      * @param string $authority the host, with the port unless it is the default
      * @param string $prefix    goes before each path
      */
     private function __construct(
         public readonly bool $isSecure,
-        public readonly string $host,
-        public readonly int $port,
         public readonly string $authority,
         public readonly string $prefix,
     ) {
@@ -45,7 +42,7 @@ final class Address
         $host = str_contains($found[2], '%') ? $found[2] : strtolower($found[2]);
         $port = ($found[3] ?? '') === '' ? $usualPort : (int) $found[3];
         $authority = $port === $usualPort ? $host : "$host:$port";
-        return $port > 65535 ? null : new self($isSecure, $host, $port, $authority, rtrim($found[4] ?? '', '/'));
+        return $port > 65535 ? null : new self($isSecure, $authority, rtrim($found[4] ?? '', '/'));
     }
 
     /**

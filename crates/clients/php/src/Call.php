@@ -22,7 +22,7 @@ final class Call
     public bool $hasLooseCopy = false;
 
     private readonly Process $process;
-    private readonly Transport $transport;
+    private readonly CurlTransport $transport;
     private readonly Schedule $schedule;
     private readonly Troubles $troubles;
     /** @var array<int, Exchange> by object id, oldest first */

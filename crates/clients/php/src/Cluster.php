@@ -18,7 +18,7 @@ final class Cluster
     public ?string $id = null;
     /** Whether the log already says that renewals fail. */
     public bool $hasWarnedOfRenewals = false;
-    /** @var list<array{Transport, float}> at most one, with the time of its last use */
+    /** @var list<array{CurlTransport, float}> at most one, with the time of its last use */
     private array $idle = [];
 
     public function __construct(
@@ -84,22 +84,23 @@ final class Cluster
      * Lends out a transport for one call. A signal handler or a destructor may make a call in the middle of another,
      * so no two calls share one.
      */
-    public function borrowTransport(): Transport
+    public function borrowTransport(): CurlTransport
     {
         [$transport, $usedAt] = array_pop($this->idle) ?? [null, 0.0];
-        if ($transport !== null && !$transport->isInherited() && Clock::now() - $usedAt < Transport::IDLE_SECONDS_MAX) {
+        $isRecent = Clock::now() - $usedAt < CurlTransport::IDLE_SECONDS_MAX;
+        if ($transport !== null && !$transport->isInherited() && $isRecent) {
             return $transport;
         }
         return $this->newTransport();
     }
 
-    public function newTransport(): Transport
+    public function newTransport(): CurlTransport
     {
-        return CurlTransport::isAvailable() ? new CurlTransport($this->ca) : new SocketTransport($this->ca);
+        return new CurlTransport($this->ca);
     }
 
     /** Takes back a transport on which nothing runs. */
-    public function returnTransport(Transport $transport): void
+    public function returnTransport(CurlTransport $transport): void
     {
         $this->idle = [[$transport, Clock::now()]];
     }

@@ -7,14 +7,24 @@ namespace Lockstead;
 use Closure;
 use CurlHandle;
 use CurlMultiHandle;
+use LogicException;
 
 /**
- * The transport for a PHP that has the curl extension.
+ * HTTP/1.1 exchanges that run side by side, on connections that curl keeps open. No redirects, and no proxies.
+ *
+ * In a forked child, start() and advance() throw an UnavailableException, and nothing closes the connections.
  *
  * @internal
  */
-final class CurlTransport implements Transport
+final class CurlTransport
 {
+    public const IDLE_SECONDS_MAX = 30;
+
+    private const IDLE_CONNECTIONS_MAX = 8;
+    private const CURL_FUNCTIONS = [
+        'curl_error', 'curl_getinfo', 'curl_init', 'curl_multi_add_handle', 'curl_multi_exec', 'curl_multi_info_read',
+        'curl_multi_init', 'curl_multi_remove_handle', 'curl_multi_select', 'curl_multi_setopt', 'curl_setopt',
+    ];
     /** libcurl's codes for a certificate that is not trusted, and for a CA file that is unusable. */
     private const CERTIFICATE_ERRORS = [51, 60, 77];
 
@@ -31,17 +41,26 @@ final class CurlTransport implements Transport
         curl_multi_setopt($this->multi, CURLMOPT_MAXCONNECTS, self::IDLE_CONNECTIONS_MAX);
     }
 
-    /** Shared hosts often load the extension, but disable some of its functions. */
-    public static function isAvailable(): bool
+    /** @throws LogicException if this PHP can't use curl */
+    public static function requireCurl(): void
     {
-        $functions = [
-            'curl_error', 'curl_getinfo', 'curl_init', 'curl_multi_add_handle', 'curl_multi_exec',
-            'curl_multi_info_read', 'curl_multi_init', 'curl_multi_remove_handle', 'curl_multi_select',
-            'curl_multi_setopt', 'curl_setopt',
-        ];
-        return array_filter($functions, function_exists(...)) === $functions;
+        if (!extension_loaded('curl')) {
+            throw new LogicException(
+                "Lockstead needs PHP's curl extension. Install it (on Debian or Ubuntu: apt install php-curl), "
+                . 'or enable it with extension=curl in php.ini',
+            );
+        }
+        // Shared hosts often load the extension, but disable some of its functions.
+        $disabled = array_diff(self::CURL_FUNCTIONS, array_filter(self::CURL_FUNCTIONS, function_exists(...)));
+        if ($disabled !== []) {
+            $names = implode(', ', $disabled);
+            throw new LogicException(
+                "Lockstead needs PHP's curl extension. Remove $names from disable_functions in php.ini",
+            );
+        }
     }
 
+    /** Begins an exchange. If a kept connection turns out to be closed, the request is sent again on a new one. */
     public function start(Exchange $exchange): void
     {
         $this->process->stopInChild();
@@ -58,6 +77,7 @@ final class CurlTransport implements Transport
         curl_multi_add_handle($this->multi, $handle);
     }
 
+    /** Moves all exchanges on, and waits at most so long for something to happen. */
     public function advance(float $seconds): void
     {
         if ($this->run() || $seconds <= 0 || $this->hasStreamBytes()) {
@@ -70,6 +90,7 @@ final class CurlTransport implements Transport
         $this->run();
     }
 
+    /** Closes the connection of an exchange that is not over. This withdraws a request that waits. */
     public function cancel(Exchange $exchange): void
     {
         if ($this->isInherited()) {
@@ -82,6 +103,7 @@ final class CurlTransport implements Transport
         }
     }
 
+    /** Whether this is a forked child's copy. */
     public function isInherited(): bool
     {
         return $this->process->isInherited();

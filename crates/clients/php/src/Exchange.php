@@ -5,7 +5,7 @@ declare(strict_types=1);
 namespace Lockstead;
 
 /**
- * One HTTP request, and as much of its response as a transport has received.
+ * One HTTP request, and as much of its response as the transport has received.
  *
  * @internal
  */

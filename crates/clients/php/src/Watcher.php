@@ -152,7 +152,7 @@ final class Watcher
     }
 
     /** Waits until the stream has new bytes, or the exchange is over. It fails if that takes too long. */
-    private static function await(Transport $transport, Exchange $try, float $seconds): void
+    private static function await(CurlTransport $transport, Exchange $try, float $seconds): void
     {
         $end = Clock::now() + $seconds;
         while (self::isSilent($try)) {

@@ -8,7 +8,7 @@ use Lockstead\Client;
 use PHPUnit\Framework\TestCase;
 
 /**
- * Fatal errors, signals and forks, with each transport.
+ * Fatal errors, signals and forks.
  *
  * @requires extension pcntl
  */
@@ -23,41 +23,33 @@ final class InterruptionTest extends TestCase
     private Client $client;
     private string $name;
 
-    public static function transports(): array
-    {
-        require_once __DIR__ . '/Program.php';
-        return Program::TRANSPORTS;
-    }
-
     protected function setUp(): void
     {
+        require_once __DIR__ . '/Program.php';
         require_once __DIR__ . '/Proxy.php';
         $this->client = new Client();
         $this->name = 'php/' . bin2hex(random_bytes(8));
     }
 
-    /** @dataProvider transports */
-    public function testAFatalErrorGivesTheLockBack(array $php): void
+    public function testAFatalErrorGivesTheLockBack(): void
     {
         $jobs = [
             'str_repeat("x", 20 << 20);' => 'Allowed memory size',
             'for ($all = null; true; $all = [$all, str_repeat("x", 500)]);' => 'Allowed memory size',
             'while (true) { $GLOBALS["all"][random_int(0, 99)][] = new stdClass(); }' => 'Allowed memory size',
+            'set_time_limit(1); while (true);' => 'Maximum execution time',
         ];
-        // This one burns a second of CPU, and the transport makes no difference to it.
-        $jobs += $php === [] ? ['set_time_limit(1); while (true);' => 'Maximum execution time'] : [];
         $start = 'ini_set("memory_limit", "8M");';
         foreach ($jobs as $job => $error) {
             $code = "$start \$client->with(\$name, function () { $job }, ttl: 600, keep: 600);";
-            self::assertStringContainsString($error, (new Program($php, $this->name, $code))->said());
+            self::assertStringContainsString($error, (new Program([], $this->name, $code))->said());
             self::assertNull($this->client->get($this->name), $job);
         }
     }
 
-    /** @dataProvider transports */
-    public function testShutdownFunctionsStillHaveTheLockAfterAFatalError(array $php): void
+    public function testShutdownFunctionsStillHaveTheLockAfterAFatalError(): void
     {
-        $program = new Program($php, $this->name, '
+        $program = new Program([], $this->name, '
             register_shutdown_function(fn () => @trigger_error("this replaces the last error"));
             $lock = $client->lock($name, ttl: 600);
             register_shutdown_function(fn () => exit($client->get($name) === null ? "free" : "still held"));
@@ -68,35 +60,32 @@ final class InterruptionTest extends TestCase
         self::assertNull($this->client->get($this->name));
     }
 
-    /** @dataProvider transports */
-    public function testWorkThatASignalHandlerEndsIsNotDone(array $php): void
+    public function testWorkThatASignalHandlerEndsIsNotDone(): void
     {
         foreach (self::HANDLERS as $handler) {
             $work = 'function () { echo "begun"; posix_kill(getmypid(), SIGTERM); sleep(30); }';
             $code = self::onSignal($handler) . "\$client->with(\$name, $work, ttl: 600, keep: 600);";
-            self::assertStringStartsWith('begun', (new Program($php, $this->name, $code))->said());
+            self::assertStringStartsWith('begun', (new Program([], $this->name, $code))->said());
             self::assertNull($this->client->get($this->name), $handler);
         }
     }
 
-    /** @dataProvider transports */
-    public function testAnInterruptedAcquireGivesBackAGrantThatItHasNotSeen(array $php): void
+    public function testAnInterruptedAcquireGivesBackAGrantThatItHasNotSeen(): void
     {
         foreach (self::HANDLERS as $handler) {
             $code = self::onSignal($handler) . '$client->lock($name, ttl: 600, wait: 60);';
-            $this->signalAfter('POST /v1/locks/acquire', $php, $code);
+            $this->signalAfter('POST /v1/locks/acquire', $code);
             self::assertNull($this->client->get($this->name), $handler);
         }
     }
 
-    /** @dataProvider transports */
-    public function testAnAcquireThatIsInterruptedBeforeItWaitsGivesUpItsPlace(array $php): void
+    public function testAnAcquireThatIsInterruptedBeforeItWaitsGivesUpItsPlace(): void
     {
         $this->client->acquire($this->name, ttl: 600);
         foreach (self::HANDLERS as $handler) {
             $proxy = new Proxy();
             $code = self::onSignal($handler) . '$client->lock($name, wait: 60);';
-            $program = new Program($php, $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+            $program = new Program([], $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
             $places = [];
             $proxy->swallows = function (string $request) use ($program, &$places): bool {
                 $isPoll = str_contains($request, '"wait_ms":5000');
@@ -112,54 +101,33 @@ final class InterruptionTest extends TestCase
         }
     }
 
-    public function testAnAcquireThatIsInterruptedRightAfterItsWriteIsGivenBack(): void
-    {
-        // The client finds this function before the global one.
-        $write = 'namespace Lockstead; function fwrite($socket, $bytes) {
-            $written = \fwrite($socket, $bytes);
-            if (str_starts_with($bytes, "POST /v1/locks/acquire")) {
-                stream_set_blocking($socket, true);
-                exit(fgets($socket));
-            }
-            return $written;
-        }';
-        $code = "eval('$write');" . '$client->lock($name, ttl: 600);';
-        $program = new Program(self::transports()['sockets'][0], $this->name, $code);
-        self::assertStringStartsWith('HTTP/1.1 200', $program->said());
-        self::assertNull($this->client->get($this->name));
-    }
-
-    /** @dataProvider transports */
-    public function testAnInterruptedAcquireLeavesTheLockOfAnOwner(array $php): void
+    public function testAnInterruptedAcquireLeavesTheLockOfAnOwner(): void
     {
         $code = self::onSignal('exit;') . '$client->lock($name, ttl: 600, wait: 60, owner: "me");';
-        self::assertSame(1, $this->signalAfter('POST /v1/locks/acquire', $php, $code));
+        self::assertSame(1, $this->signalAfter('POST /v1/locks/acquire', $code));
         self::assertNotNull($this->client->get($this->name));
     }
 
-    /** @dataProvider transports */
-    public function testAnInterruptedReleaseIsRepeated(array $php): void
+    public function testAnInterruptedReleaseIsRepeated(): void
     {
         foreach (self::HANDLERS as $handler) {
             $code = self::onSignal($handler) . '$client->with($name, fn () => null, ttl: 600);';
-            self::assertGreaterThan(1, $this->signalAfter('POST /v1/locks/release', $php, $code), $handler);
+            self::assertGreaterThan(1, $this->signalAfter('POST /v1/locks/release', $code), $handler);
         }
     }
 
-    /** @dataProvider transports */
-    public function testASignalHandlerMayCallTheClientInTheMiddleOfAnotherCall(array $php): void
+    public function testASignalHandlerMayCallTheClientInTheMiddleOfAnotherCall(): void
     {
         $code = '$lock = $client->lock($name, ttl: 600);'
             . self::onSignal('$GLOBALS["lock"]->release();')
             . '$client->get("$name/other"); posix_kill(getmypid(), SIGKILL);';
-        $this->signalAfter('GET /v1/locks/get', $php, $code);
+        $this->signalAfter('GET /v1/locks/get', $code);
         self::assertNull($this->client->get($this->name));
     }
 
-    /** @dataProvider transports */
-    public function testAForkedChildHasItsOwnConnectionsAndItsFatalErrorReleasesNothing(array $php): void
+    public function testAForkedChildHasItsOwnConnectionsAndItsFatalErrorReleasesNothing(): void
     {
-        $program = new Program($php, $this->name, '
+        $program = new Program([], $this->name, '
             $lock = $client->lock($name, ttl: 600);
             $mine = "$name/" . (($child = pcntl_fork()) === 0 ? "child" : "parent");
             $client->acquire($mine);
@@ -176,8 +144,7 @@ final class InterruptionTest extends TestCase
         self::assertMatchesRegularExpression('/^(?!.*mixed up).*released by the parent$/s', $program->said());
     }
 
-    /** @dataProvider transports */
-    public function testACallEndsInAChildThatASignalHandlerForks(array $php): void
+    public function testACallEndsInAChildThatASignalHandlerForks(): void
     {
         $handler = 'if (pcntl_fork() > 0) { pcntl_wait($status); }';
         $calls = [
@@ -189,7 +156,7 @@ final class InterruptionTest extends TestCase
             $proxy = new Proxy();
             $count = 0;
             $code = self::onSignal($handler) . $before . self::saysOutcome($code);
-            $program = new Program($php, "{$this->name}/$call", $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+            $program = new Program([], "{$this->name}/$call", $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
             $signalFirst = static function (string $request, string $answer) use ($call, $program, &$count): string {
                 if (str_starts_with($request, "POST /v1/locks/$call") && ++$count === 1) {
                     $program->signal(SIGTERM);
@@ -200,8 +167,7 @@ final class InterruptionTest extends TestCase
         }
     }
 
-    /** @dataProvider transports */
-    public function testAnAcquireInASuspendedFiberEndsInAForkedChild(array $php): void
+    public function testAnAcquireInASuspendedFiberEndsInAForkedChild(): void
     {
         // The first acquire is answered with garbage, which the logger hears of in the middle of the call.
         $proxy = new Proxy();
@@ -215,7 +181,7 @@ final class InterruptionTest extends TestCase
             $fiber->start();
             if (pcntl_fork() > 0) { pcntl_wait($status); }
         ' . self::saysOutcome('while (!$fiber->isTerminated()) { $fiber->resume(); }');
-        $program = new Program($php, $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+        $program = new Program([], $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
         $count = 0;
         $said = $proxy->serve($program, static function (string $request, string $answer) use (&$count): string {
             return str_starts_with($request, 'POST /v1/locks/acquire') && ++$count === 1 ? 'garbage' : $answer;
@@ -223,8 +189,7 @@ final class InterruptionTest extends TestCase
         self::assertSame('forked, then a call; returned, then a call; ', $said);
     }
 
-    /** @dataProvider transports */
-    public function testAWatchEndsInAForkedChild(array $php): void
+    public function testAWatchEndsInAForkedChild(): void
     {
         $code = '
             $events = $client->watch($name);
@@ -232,7 +197,7 @@ final class InterruptionTest extends TestCase
             $client->acquire($name);
             if (pcntl_fork() > 0) { pcntl_wait($status); }
         ' . self::saysOutcome('$events->next(); echo $events->current()->type, " ";');
-        $said = (new Program($php, $this->name, $code))->said();
+        $said = (new Program([], $this->name, $code))->said();
         self::assertSame('forked, then a call; held returned, then a call; ', $said);
     }
 
@@ -254,10 +219,10 @@ final class InterruptionTest extends TestCase
     }
 
     /** Sends SIGTERM in place of the first answer to a request. Returns how often the request came. */
-    private function signalAfter(string $start, array $php, string $code): int
+    private function signalAfter(string $start, string $code): int
     {
         [$proxy, $count] = [new Proxy(), 0];
-        $program = new Program($php, $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+        $program = new Program([], $this->name, $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
         $proxy->serve($program, function (string $request, string $answer) use ($start, $program, &$count): ?string {
             if (str_starts_with($request, $start) && ++$count === 1) {
                 $program->signal(SIGTERM);

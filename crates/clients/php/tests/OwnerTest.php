@@ -19,12 +19,6 @@ final class OwnerTest extends TestCase
     private Client $client;
     private string $name;
 
-    public static function transports(): array
-    {
-        require_once __DIR__ . '/Program.php';
-        return Program::TRANSPORTS;
-    }
-
     protected function setUp(): void
     {
         require_once __DIR__ . '/Program.php';
@@ -120,11 +114,10 @@ final class OwnerTest extends TestCase
         self::assertSame('free', $program->said());
     }
 
-    /** @dataProvider transports */
-    public function testALockThatEndsDuringAnAcquireLeavesItsTokenToTheNewOne(array $php): void
+    public function testALockThatEndsDuringAnAcquireLeavesItsTokenToTheNewOne(): void
     {
         foreach (['$first->release();', '$first = null;'] as $handler) {
-            $said = $this->interrupt('acquire', $php, $handler, '
+            $said = $this->interrupt('acquire', $handler, '
                 $second = $take();
                 echo $second->fence === $fence && $client->get($name) !== null ? "held" : "not held";
                 $second->release();
@@ -133,12 +126,11 @@ final class OwnerTest extends TestCase
         }
     }
 
-    /** @dataProvider transports */
-    public function testAReleaseThatWasPutOffIsSentWhenTheAcquireIsInterrupted(array $php): void
+    public function testAReleaseThatWasPutOffIsSentWhenTheAcquireIsInterrupted(): void
     {
         foreach (['exit;', 'throw new Exception();', 'trigger_error("fatal", E_USER_ERROR);'] as $end) {
             $handler = '$first->release(); echo $client->get($name) === null ? "free" : "put off";' . $end;
-            self::assertStringStartsWith('put off', $this->interrupt('acquire', $php, $handler, '$take();'));
+            self::assertStringStartsWith('put off', $this->interrupt('acquire', $handler, '$take();'));
             self::assertNull($this->client->get($this->name), $end);
         }
     }
@@ -146,42 +138,39 @@ final class OwnerTest extends TestCase
     public function testAReleaseThatWasPutOffDoesNotEndTheUseOfALaterBareToken(): void
     {
         $handler = '$first->release(); echo $client->acquireAs($name, "me") === $first->token ? "same" : "new"; exit;';
-        self::assertSame('same', $this->interrupt('acquire', [], $handler, '$take();'));
+        self::assertSame('same', $this->interrupt('acquire', $handler, '$take();'));
         self::assertNotNull($this->client->get($this->name));
     }
 
     public function testAReleaseThatWasPutOffIsNotSentAfterItsDeadline(): void
     {
         $sleep = 'Closure::bind(fn () => self::$current->slept += 86400, null, Lockstead\Clock::class)();';
-        $this->interrupt('acquire', [], '$first->release();' . $sleep . 'exit;', '$take();');
+        $this->interrupt('acquire', '$first->release();' . $sleep . 'exit;', '$take();');
         self::assertNotNull($this->client->get($this->name));
     }
 
-    /** @dataProvider transports */
-    public function testAnAcquireDoesNotReturnATokenThatWasReleasedMeanwhile(array $php): void
+    public function testAnAcquireDoesNotReturnATokenThatWasReleasedMeanwhile(): void
     {
-        $said = $this->interrupt('acquire', $php, '$client->release($name, $first->token);', '
+        $said = $this->interrupt('acquire', '$client->release($name, $first->token);', '
             $second = $take();
             echo $first->lostReason(), $second->fence > $fence && $second->isHeld() ? ", new" : ", old";
         ');
         self::assertSame('not_holder, new', $said);
     }
 
-    /** @dataProvider transports */
-    public function testABareAcquireDoesNotReturnATokenThatWasReleasedMeanwhile(array $php): void
+    public function testABareAcquireDoesNotReturnATokenThatWasReleasedMeanwhile(): void
     {
         foreach (['$first->release();', '$client->release($name, $first->token);'] as $release) {
             $code = 'echo $client->acquireAs($name, "me") === $first->token ? "old" : "new";';
-            self::assertSame('new', $this->interrupt('acquire', $php, $release, $code), $release);
+            self::assertSame('new', $this->interrupt('acquire', $release, $code), $release);
         }
     }
 
-    /** @dataProvider transports */
-    public function testAnAcquireDuringAReleaseGetsANewToken(array $php): void
+    public function testAnAcquireDuringAReleaseGetsANewToken(): void
     {
         foreach (['$first->release();', '$client->release($name, $first->token);'] as $release) {
             $code = $release . 'echo $client->get($name)["holders"][0]["fence"] > $fence ? "new" : "old";';
-            self::assertSame('new', $this->interrupt('release', $php, '$GLOBALS["second"] = $take();', $code));
+            self::assertSame('new', $this->interrupt('release', '$GLOBALS["second"] = $take();', $code));
         }
     }
 
@@ -193,7 +182,7 @@ final class OwnerTest extends TestCase
         $refuse = fn (string $request, string $answer): string =>
             str_starts_with($request, 'POST /v1/locks/release') ? Proxy::rewrite($answer, 403, $error) : $answer;
         $code = 'try { $first->release(); } catch (Lockstead\RefusedException) {}';
-        self::assertSame('not now', $this->interrupt('release', [], $handler, $code, $refuse));
+        self::assertSame('not now', $this->interrupt('release', $handler, $code, $refuse));
     }
 
     public function testOnlyTheFiberThatHoldsALockIsWarnedOfItsWait(): void
@@ -240,13 +229,13 @@ final class OwnerTest extends TestCase
      * next acquire, when that has been granted, or during its next release, before that has reached the node.
      * With a release, `$change` is as in Proxy::serve().
      */
-    private function interrupt(string $call, array $php, string $handler, string $code, ?Closure $change = null): string
+    private function interrupt(string $call, string $handler, string $code, ?Closure $change = null): string
     {
         $start = self::TAKE . '$first = $take(); $fence = $first->fence; pcntl_async_signals(true);'
             . "pcntl_signal(SIGTERM, function () use (&\$first, \$client, \$name, \$take) { $handler });"
             . '$client->get("begin");';
         $proxy = new Proxy();
-        $program = new Program($php, $this->name, $start . $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+        $program = new Program([], $this->name, $start . $code, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
         $isArmed = false;
         $signals = function (string $request) use ($call, $program, &$isArmed): bool {
             $isDue = $isArmed && str_starts_with($request, "POST /v1/locks/$call");

@@ -7,12 +7,6 @@ namespace Lockstead\Tests;
 /** A PHP process that has a `$client` and the `$name` of a lock. */
 final class Program
 {
-    /** The options of PHP for each transport, as a data provider gives them. */
-    public const TRANSPORTS = [
-        'curl' => [[]],
-        'sockets' => [['-d', 'disable_functions=curl_multi_init,curl_init', '-d', 'allow_url_fopen=0']],
-    ];
-
     /** @var resource */
     private $process;
     /** @var resource */

@@ -6,7 +6,7 @@ namespace Lockstead\Tests;
 
 use PHPUnit\Framework\TestCase;
 
-/** What curl and the plain sockets must do alike. */
+/** HTTP and TLS through curl, and the error of a PHP without it. */
 final class TransportTest extends TestCase
 {
     private const GET = 'echo json_encode($client->get($name));';
@@ -14,19 +14,37 @@ final class TransportTest extends TestCase
     /** @var list<resource> temporary files, which are deleted when they are closed */
     private array $files = [];
 
-    public static function transports(): array
-    {
-        require_once __DIR__ . '/Program.php';
-        return Program::TRANSPORTS;
-    }
-
     protected function setUp(): void
     {
+        require_once __DIR__ . '/Program.php';
         require_once __DIR__ . '/Proxy.php';
     }
 
-    /** @dataProvider transports */
-    public function testAnAnswerMayComeInAnyValidFraming(array $php): void
+    public function testAClientWithoutCurlSaysWhatToInstall(): void
+    {
+        // Without php.ini, PHP loads no shared extension.
+        if (shell_exec(escapeshellarg(PHP_BINARY) . ' -n -r "echo (int) extension_loaded(\'curl\');"') === '1') {
+            self::markTestSkipped('curl is compiled into this PHP');
+        }
+        $said = (new Program(['-n'], 'php/free', 'echo "constructed";'))->said();
+        self::assertMatchesRegularExpression('/LogicException: .*curl extension.*apt install php-curl/', $said);
+        self::assertStringNotContainsString('constructed', $said);
+    }
+
+    public function testAClientNamesEachCurlFunctionThatItCallsIfThatIsDisabled(): void
+    {
+        $calls = [];
+        preg_match_all('/\bcurl_\w+(?=\()/', file_get_contents(__DIR__ . '/../src/CurlTransport.php'), $calls);
+        self::assertContains('curl_multi_exec', $calls[0]);
+        foreach (array_unique($calls[0]) as $function) {
+            $options = ['-d', "disable_functions=$function", '-d', 'display_errors=1'];
+            $said = (new Program($options, 'php/free', 'echo "constructed";'))->said();
+            self::assertStringContainsString("Remove $function from disable_functions", $said);
+            self::assertStringNotContainsString('constructed', $said);
+        }
+    }
+
+    public function testAnAnswerMayComeInAnyValidFraming(): void
     {
         $framings = [
             fn ($head, $body) => "HTTP/1.1 103 Early Hints\r\nlink: </a>\r\n\r\n$head\r\n\r\n$body",
@@ -35,13 +53,12 @@ final class TransportTest extends TestCase
         ];
         foreach ($framings as $frame) {
             $proxy = new Proxy();
-            $program = new Program($php, 'php/free', self::GET, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+            $program = new Program([], 'php/free', self::GET, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
             self::assertSame('null', $proxy->serve($program, fn ($_, $answer) => $frame(...self::split($answer))));
         }
     }
 
-    /** @dataProvider transports */
-    public function testAnAnswerWithBrokenFramingOrWithoutBoundsDecidesNothing(array $php): void
+    public function testAnAnswerWithBrokenFramingOrWithoutBoundsDecidesNothing(): void
     {
         $framings = [
             fn ($head, $body) => "$head\r\ncontent-length: 9999\r\n\r\n$body",
@@ -51,7 +68,7 @@ final class TransportTest extends TestCase
         ];
         foreach ($framings as $number => $frame) {
             [$proxy, $asked] = [new Proxy(), 0];
-            $program = new Program($php, 'php/free', self::GET, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
+            $program = new Program([], 'php/free', self::GET, ['LOCKSTEAD_ENDPOINTS' => $proxy->url]);
             $said = $proxy->serve($program, function ($request, $answer) use ($frame, &$asked) {
                 return str_starts_with($request, 'GET /v1') && ++$asked === 1
                     ? $frame(...self::split($answer))
@@ -61,16 +78,14 @@ final class TransportTest extends TestCase
         }
     }
 
-    /** @dataProvider transports */
-    public function testProxyVariablesAreIgnored(array $php): void
+    public function testProxyVariablesAreIgnored(): void
     {
         $unused = new Proxy();
         $environment = ['http_proxy' => $unused->url, 'ALL_PROXY' => $unused->url, 'no_proxy' => '', 'NO_PROXY' => ''];
-        self::assertSame('null', (new Program($php, 'php/free', self::GET, $environment))->said());
+        self::assertSame('null', (new Program([], 'php/free', self::GET, $environment))->said());
     }
 
-    /** @dataProvider transports */
-    public function testACertificateMustNameTheIpv6Address(array $php): void
+    public function testACertificateMustNameTheIpv6Address(): void
     {
         if (@stream_socket_server('tcp://[::1]:0') === false) {
             self::markTestSkipped('this machine has no IPv6');
@@ -79,18 +94,17 @@ final class TransportTest extends TestCase
             $certificate = $this->certificate($name);
             $proxy = new Proxy('[::1]', $certificate);
             $environment = ['LOCKSTEAD_ENDPOINTS' => $proxy->url, 'LOCKSTEAD_CA' => $certificate];
-            $program = new Program($php, 'php/free', self::GET, $environment);
+            $program = new Program([], 'php/free', self::GET, $environment);
             self::assertMatchesRegularExpression($expected, $proxy->serve($program));
         }
     }
 
-    /** @dataProvider transports */
-    public function testAKeyFileIsReadAgainWhenItsKeyIsRefused(array $php): void
+    public function testAKeyFileIsReadAgainWhenItsKeyIsRefused(): void
     {
         [$certificate, $file] = [$this->certificate('IP:127.0.0.1'), $this->file('lsk_old')];
         $proxy = new Proxy(certificate: $certificate);
         $environment = ['LOCKSTEAD_ENDPOINTS' => $proxy->url, 'LOCKSTEAD_CA' => $certificate];
-        $program = new Program($php, 'php/free', self::GET, $environment + ['LOCKSTEAD_KEY_FILE' => $file]);
+        $program = new Program([], 'php/free', self::GET, $environment + ['LOCKSTEAD_KEY_FILE' => $file]);
         $said = $proxy->serve($program, function (string $request, string $answer) use ($file): string {
             if (str_starts_with($request, 'GET /livez') || str_contains($request, 'Bearer lsk_new')) {
                 return $answer;

@@ -15,26 +15,23 @@ final class WatchTest extends TestCase
     /** @var list<string> */
     private array $queries = [];
 
-    public static function transports(): array
+    protected function setUp(): void
     {
         require_once __DIR__ . '/Program.php';
-        return Program::TRANSPORTS;
     }
 
-    /** @dataProvider transports */
-    public function testChunksMayEndAnywhereAndWhatIsUnknownPasses(array $php): void
+    public function testChunksMayEndAnywhereAndWhatIsUnknownPasses(): void
     {
         $text = self::STATE . ": alive\n\nevent: new\ndata: ?\nid: 2\n\n" . self::change('ended', 3, "é\u{2028}");
         $code = 'foreach ($client->watchPrefix() as $key => $event) {
             echo "$key $event->type $event->id ", $event->hold["name"] ?? count($event->holds), ";";
             if ($key === 1) break;
         }';
-        $said = $this->serve($php, $code, [self::bytewise(str_replace("\n", "\r\n", $text))]);
+        $said = $this->serve($code, [self::bytewise(str_replace("\n", "\r\n", $text))]);
         self::assertSame("0 state 1 0;1 ended 3 é\u{2028};", $said);
     }
 
-    /** @dataProvider transports */
-    public function testItResumesAfterTheLastWholeBlockAndWarnsOnce(array $php): void
+    public function testItResumesAfterTheLastWholeBlockAndWarnsOnce(): void
     {
         $code = '$client = new Lockstead\Client(logger: new class {
             function debug() {}
@@ -44,7 +41,7 @@ final class WatchTest extends TestCase
             echo "$key $event->id;";
             if ($key === 1) break;
         }';
-        $said = $this->serve($php, $code, [
+        $said = $this->serve($code, [
             self::bytewise(self::STATE . ": alive\nid: 2\n\n" . substr(self::change('held', 3), 0, -1)),
             self::error(429, 'overloaded'),
             "HTTP/1.1 403 X\r\n\r\nby the gateway",
@@ -55,14 +52,13 @@ final class WatchTest extends TestCase
         self::assertSame(array_map(fn ($id) => "name=x&renewals=true&after=$id", [0, 2, 2, 2, 4]), $this->queries);
     }
 
-    /** @dataProvider transports */
-    public function testAnOutageLastsFromATryInVainToTheNextWholeBlock(array $php): void
+    public function testAnOutageLastsFromATryInVainToTheNextWholeBlock(): void
     {
         $code = 'foreach ($client->watching(outages: true)->watch($name) as $key => $event) {
             echo "$key $event->type $event->id", strrchr($event->message ?? "", ":"), ";";
             if ($key === 6) break;
         }';
-        $said = $this->serve($php, $code, [
+        $said = $this->serve($code, [
             self::error(503, 'no_leader'),
             self::bytewise(self::STATE),
             self::bytewise(": alive\nid: 2\n\n"),
@@ -76,8 +72,7 @@ final class WatchTest extends TestCase
         self::assertSame("0 state 1;{$outages}4 reconnected 1;5 held 4;6 ended 5;", $said);
     }
 
-    /** @dataProvider transports */
-    public function testErrors(array $php): void
+    public function testErrors(): void
     {
         $code = 'foreach (["\xff", "x", "x", "x"] as $name) {
             try {
@@ -86,7 +81,7 @@ final class WatchTest extends TestCase
                 echo $error->getMessage(), ";";
             }
         }';
-        $said = $this->serve($php, $code, [
+        $said = $this->serve($code, [
             self::error(404, 'not_found'),
             self::bytewise(self::STATE),
             self::error(403, 'forbidden'),
@@ -95,10 +90,9 @@ final class WatchTest extends TestCase
         self::assertMatchesRegularExpression('/UTF-8;.*the paths.*;forbidden;No node.*not an event stream;$/', $said);
     }
 
-    /** @dataProvider transports */
-    public function testLeavingTheLoopClosesTheConnection(array $php): void
+    public function testLeavingTheLoopClosesTheConnection(): void
     {
-        [$server, $program] = self::start($php, 'foreach ($client->watch($name) as $event) break; sleep(60);');
+        [$server, $program] = self::start('foreach ($client->watch($name) as $event) break; sleep(60);');
         $socket = stream_socket_accept($server, 30);
         fwrite($socket, self::bytewise(self::STATE));
         stream_set_timeout($socket, 10);
@@ -111,9 +105,9 @@ final class WatchTest extends TestCase
      *
      * @param list<string> $responses
      */
-    private function serve(array $php, string $code, array $responses): string
+    private function serve(string $code, array $responses): string
     {
-        [$server, $program] = self::start($php, $code);
+        [$server, $program] = self::start($code);
         foreach ($responses as $response) {
             $socket = stream_socket_accept($server, 30);
             $this->queries[] = preg_split('/[? ]/', stream_get_line($socket, 1 << 16, "\r\n\r\n"))[2];
@@ -130,11 +124,11 @@ final class WatchTest extends TestCase
     }
 
     /** @return array{resource, Program} */
-    private static function start(array $php, string $code): array
+    private static function start(string $code): array
     {
         $server = stream_socket_server('tcp://127.0.0.1:0');
         $environment = ['LOCKSTEAD_ENDPOINTS' => stream_socket_get_name($server, false)];
-        return [$server, new Program($php, 'x', $code, $environment)];
+        return [$server, new Program([], 'x', $code, $environment)];
     }
 
     private static function bytewise(string $text): string
