@@ -24,7 +24,7 @@ class ForkTest < TestCase
       trace = TracePoint.new(:line) do |point|
         next unless Process.pid == PARENT && Thread.current == Thread.main
 
-        forked? if point.path.end_with?('/errand.rb', '/background.rb') && point.method_id != :initialize
+        forked? if point.path.end_with?('/task.rb', '/background.rb') && point.method_id != :initialize
       end
       outcome { trace.enable { client.acquire('x') } && 'granted' }
     RUBY

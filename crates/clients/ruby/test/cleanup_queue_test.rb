@@ -3,7 +3,7 @@
 require_relative 'test_case'
 
 # Releases that no node has answered.
-class ChoresTest < TestCase
+class CleanupQueueTest < TestCase
   # Refuses the first release of +name+, and all others.
   def serve_only_a_repeated_release_of(name)
     first = [true]

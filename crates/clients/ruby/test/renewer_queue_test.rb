@@ -3,7 +3,7 @@
 require_relative 'test_case'
 
 # The removal of a lease from the queue of renewals.
-class RenewalQueueTest < Minitest::Test
+class RenewerQueueTest < Minitest::Test
   # A lease that counts how often it is compared.
   FakeLease = Struct.new(:due, :lead, :comparisons) do
     def ==(other)

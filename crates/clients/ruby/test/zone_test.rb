@@ -4,7 +4,7 @@ require 'tmpdir'
 require_relative 'test_case'
 
 # The zone of a host. Each program runs in a mount namespace, in which it has its own /etc.
-class HostZoneTest < TestCase
+class ZoneTest < TestCase
   OWN_ETC = 'mount -t tmpfs none "$0"; cd "$0"; mkdir u w; mount -t overlay overlay -o ' \
             'lowerdir=/etc,upperdir=u,workdir=w /etc; cd /etc; rm -f localtime timezone; Z=/usr/share/zoneinfo; ' \
             'unset TZ'
