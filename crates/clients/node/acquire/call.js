@@ -2,7 +2,7 @@
 
 "use strict";
 
-const { Ticket } = require("../admission/admission.js");
+const { AdmissionEntry } = require("../admission/admission.js");
 const { ACQUIRE, deadlineOf, LIVEZ } = require("../protocol/responses.js");
 const {
   crypto,
@@ -11,7 +11,7 @@ const {
   performance,
   util,
 } = require("../platform/builtins.js");
-const { Call } = require("../retry/loop.js");
+const { RetryLoop } = require("../retry/loop.js");
 const { callerHolds, noteBareAcquire } = require("../registry/caller-holds.js");
 const { endsWithin, now, TIMER_MAX } = require("../platform/clock.js");
 const {
@@ -21,10 +21,10 @@ const {
 } = require("../protocol/errors.js");
 const { warnIfMisscheduled } = require("../jobs/jobs.js");
 const { KeepCheck } = require("../guard/keep.js");
-const { Leftovers } = require("../cleanup/cancel.js");
+const { CleanupCancel } = require("../cleanup/cancel.js");
 const {
-  Flight,
-  Holding,
+  AcquireInFlight,
+  HeldToken,
   isNested,
   releasesOf,
 } = require("../registry/registry.js");
@@ -81,15 +81,15 @@ class Acquirer {
    * @param {(granted: Reply) => Lease} [guard]
    */
   async #acquireInTurn(claim, terms, time, guard) {
-    const ticket = new Ticket(this.#cluster.admission);
+    const entry = new AdmissionEntry(this.#cluster.admission);
     try {
-      if (!ticket.hasPlace) {
-        time.timeout += await ticket.queue(timeLeft(time), time.signal);
+      if (!entry.hasPlace) {
+        time.timeout += await entry.queue(timeLeft(time), time.signal);
       }
       time.onAdmitted?.();
-      return await this.#acquireAdmitted(claim, terms, time, ticket, guard);
+      return await this.#acquireAdmitted(claim, terms, time, entry, guard);
     } finally {
-      ticket.close();
+      entry.close();
     }
   }
 
@@ -97,10 +97,10 @@ class Acquirer {
    * @param {Claim} claim
    * @param {Terms} terms
    * @param {Time} time
-   * @param {Ticket} ticket
+   * @param {AdmissionEntry} entry
    * @param {(granted: Reply) => Lease} [guard]
    */
-  async #acquireAdmitted(claim, terms, time, ticket, guard) {
+  async #acquireAdmitted(claim, terms, time, entry, guard) {
     const own = mayWait(time) ? claimsOfTask() : [];
     // A new client must find out whether those locks are in its own cluster.
     if (!this.#cluster.id && (isNested(claim) || claim.blockedBy(own))) {
@@ -117,15 +117,17 @@ class Acquirer {
       // No await may come between the check above and the start of the flight,
       // or between the check below and the guard.
       const purpose = { isForGuard: guard !== undefined };
-      const flight = claim.key ? new Flight(claim, purpose) : undefined;
+      const flight = claim.key
+        ? new AcquireInFlight(claim, purpose)
+        : undefined;
       try {
-        const granted = await this.#obtain(claim, terms, time, ticket);
+        const granted = await this.#obtain(claim, terms, time, entry);
         const { answer } = granted;
         const freeing = flight?.releases.find(
           (one) => one.token === answer.token,
         );
         if (!freeing) {
-          if (flight && !guard) Holding.joinBare(answer.token);
+          if (flight && !guard) HeldToken.joinBare(answer.token);
           return { answer, lease: guard?.(granted) };
         }
         await this.#awaitRelease(freeing.ended, time);
@@ -169,10 +171,10 @@ class Acquirer {
    * @param {Claim} claim
    * @param {Terms} terms
    * @param {Time} time
-   * @param {Ticket} ticket
+   * @param {AdmissionEntry} entry
    * @returns {Promise<Reply>}
    */
-  async #obtain(claim, terms, time, ticket) {
+  async #obtain(claim, terms, time, entry) {
     const { signal } = time;
     const { owner, due } = terms;
     const { names } = claim;
@@ -202,8 +204,8 @@ class Acquirer {
         ...request,
         request_id: crypto.randomBytes(16).toString("hex"),
       };
-      const leftovers = new Leftovers(this.#cluster, body);
-      const reply = await this.#ask(body, time, ticket, leftovers).catch(
+      const cleanup = new CleanupCancel(this.#cluster, body);
+      const reply = await this.#ask(body, time, entry, cleanup).catch(
         (error) => {
           if (due && error instanceof AlreadyDoneError)
             warnIfMisscheduled(this.#cluster.log, due, error);
@@ -212,7 +214,7 @@ class Acquirer {
       );
       if (!signal?.aborted && deadlineOf(reply) > now()) return reply;
       // A grant that is over already is no use, and is in the next one's way.
-      await leftovers.cancelAll();
+      await cleanup.cancelAll();
       signal?.throwIfAborted();
       if (timeLeft(time) <= 0) {
         const message = `no node could answer in time: each grant came too late for its ttl of ${reply.answer.ttl_ms} ms`;
@@ -224,27 +226,27 @@ class Acquirer {
   /**
    * @param {Json} body
    * @param {Time} options
-   * @param {Ticket} ticket
-   * @param {Leftovers} leftovers
+   * @param {AdmissionEntry} entry
+   * @param {CleanupCancel} cleanup
    */
-  async #ask(body, options, ticket, leftovers) {
+  async #ask(body, options, entry, cleanup) {
     const { signal } = options;
-    ticket.begin();
-    const call = new Call(this.#cluster, ACQUIRE, {
+    entry.begin();
+    const loop = new RetryLoop(this.#cluster, ACQUIRE, {
       ...options,
       body,
       queues: mayWait(options),
-      ticket,
+      entry,
     });
     try {
-      const reply = await call.reply;
-      ticket.noteAnswer(reply.answer);
-      if (call.mayHaveTakenEffect) await leftovers.cancelExcept(reply, signal);
+      const reply = await loop.reply;
+      entry.noteAnswer(reply.answer);
+      if (loop.mayHaveTakenEffect) await cleanup.cancelExcept(reply, signal);
       return reply;
     } catch (error) {
-      if (error instanceof HeldError) ticket.noteAnswer();
-      else ticket.noteFailure();
-      if (call.mayHaveTakenEffect || call.hasPlace) await leftovers.cancelAll();
+      if (error instanceof HeldError) entry.noteAnswer();
+      else entry.noteFailure();
+      if (loop.mayHaveTakenEffect || loop.hasPlace) await cleanup.cancelAll();
       throw signal?.aborted ? signal.reason : error;
     }
   }

@@ -1,16 +1,16 @@
 // The bounds on the calls that a client has under way. Further callers queue
 // here, in order, where they cost no connection. All times are in milliseconds.
 //
-// Acquires have one line. Releases and clean-ups have another, so that they
+// Acquires have one semaphore. Releases and cancels have another, so that they
 // never wait for an acquire. Renewals have none.
 
 "use strict";
 
 const { performance } = require("../platform/builtins.js");
 const { UnavailableError } = require("../protocol/errors.js");
-const { LagMeter } = require("./stalls.js");
-const { Limit } = require("./limit.js");
-const { Line } = require("./semaphore.js");
+const { StallMeter } = require("./stalls.js");
+const { AdmissionLimit } = require("./limit.js");
+const { Semaphore } = require("./semaphore.js");
 
 // A client with more acquires open than this is busy.
 const QUIET_ACQUIRES_MAX = 8;
@@ -21,9 +21,11 @@ const QUEUE_TIME_MIN = 1_000;
 const RELEASE_PLACES_MIN = 64;
 
 class Admission {
-  limit = new Limit();
-  acquires = new Line(() => this.limit.size);
-  lag = new LagMeter(() => this.acquires.hasQueue || this.#releases.hasQueue);
+  limit = new AdmissionLimit();
+  acquires = new Semaphore(() => this.limit.size);
+  stalls = new StallMeter(
+    () => this.acquires.hasQueue || this.#releases.hasQueue,
+  );
   /** The acquires that are queued here, have a place, or wait at a node. */
   open = 0;
   /**
@@ -33,7 +35,9 @@ class Admission {
    */
   trouble;
   // With more places than the acquires have, releases keep up with the grants.
-  #releases = new Line(() => Math.max(2 * this.limit.size, RELEASE_PLACES_MIN));
+  #releases = new Semaphore(() =>
+    Math.max(2 * this.limit.size, RELEASE_PLACES_MIN),
+  );
 
   /**
    * Makes a release, or a call of a clean-up, when it has a place.
@@ -43,35 +47,36 @@ class Admission {
    * @param {{ timeout: number, background?: boolean, mayBeLate?: boolean }} options
    */
   async release(call, { timeout, background, mayBeLate }) {
-    const line = this.#releases;
-    if (!line.tryEnter()) {
-      this.lag.start();
+    const semaphore = this.#releases;
+    if (!semaphore.tryEnter()) {
+      this.stalls.start();
       const end = performance.now() + Math.max(timeout, QUEUE_TIME_MIN);
-      const before = this.lag.blocked;
-      const until = () => end + (mayBeLate ? this.lag.excusedSince(before) : 0);
-      if (!(await line.queue(until, { background }))) {
+      const before = this.stalls.blocked;
+      const until = () =>
+        end + (mayBeLate ? this.stalls.excusedSince(before) : 0);
+      if (!(await semaphore.queue(until, { background }))) {
         throw unsent("releases", this.trouble);
       }
     }
     try {
       const result = await call();
-      this.lag.noteAnswer();
+      this.stalls.noteAnswer();
       return result;
     } finally {
-      line.leave();
+      semaphore.leave();
     }
   }
 }
 
 /** One open acquire. It must be closed, whether it has got a place or not. */
-class Ticket {
+class AdmissionEntry {
   /** Whether the client had many acquires open when this one came. */
   isBusy;
   hasPlace;
   #admission;
   /** @type {number | undefined} */
   #began;
-  /** What the lag meter showed when the request began. */
+  /** What the stall meter showed when the request began. */
   #blockedBefore = 0;
 
   /** @param {Admission} admission */
@@ -82,19 +87,19 @@ class Ticket {
   }
 
   /**
-   * Waits for a place, if the ticket has got none at once. Resolves to the time
+   * Waits for a place, if it has got none at once. Resolves to the time
    * that the caller gets back, because the event loop was blocked.
    *
    * @param {number} time how long the caller has left
    * @param {AbortSignal} [signal]
    */
   async queue(time, signal) {
-    const { acquires, lag } = this.#admission;
+    const { acquires, stalls } = this.#admission;
     const until =
       performance.now() + Math.max(time - ANSWER_TIME, QUEUE_TIME_MIN);
-    lag.start();
-    const before = lag.blocked;
-    const excused = () => lag.excusedSince(before);
+    stalls.start();
+    const before = stalls.blocked;
+    const excused = () => stalls.excusedSince(before);
     this.hasPlace = await acquires.queue(() => until + excused(), { signal });
     signal?.throwIfAborted();
     if (!this.hasPlace) throw unsent("acquires", this.#admission.trouble);
@@ -104,7 +109,7 @@ class Ticket {
   /** Starts the clock. A wait for an earlier release is no slow answer. */
   begin() {
     this.#began = performance.now();
-    this.#blockedBefore = this.#admission.lag.blocked;
+    this.#blockedBefore = this.#admission.stalls.blocked;
   }
 
   /** @param {string} trouble for the callers that are turned away */
@@ -123,7 +128,7 @@ class Ticket {
     if (grant) limit.noteGrant(grant);
     limit.noteAnswer(this.#began, performance.now(), acquires, this.#blocked);
     this.#admission.trouble = undefined;
-    this.#admission.lag.noteAnswer();
+    this.#admission.stalls.noteAnswer();
     this.#leave();
   }
 
@@ -150,7 +155,7 @@ class Ticket {
   }
 
   get #blocked() {
-    return this.#admission.lag.blocked - this.#blockedBefore;
+    return this.#admission.stalls.blocked - this.#blockedBefore;
   }
 
   #leave() {
@@ -173,4 +178,4 @@ function unsent(calls, trouble) {
 }
 
 exports.Admission = Admission;
-exports.Ticket = Ticket;
+exports.AdmissionEntry = AdmissionEntry;

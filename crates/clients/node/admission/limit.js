@@ -19,7 +19,7 @@ const COMMITS_PER_ANSWER = 3;
 // The longest commit that counts. A repeated grant looks like a longer one.
 const COMMIT_MAX = 400;
 
-class Limit {
+class AdmissionLimit {
   size = SIZE_FIRST;
   /** @type {number | undefined} */
   #quickest;
@@ -42,7 +42,7 @@ class Limit {
    *
    * @param {number} began when the acquire began
    * @param {number} at when it was answered
-   * @param {{ hasQueue: boolean }} line
+   * @param {{ hasQueue: boolean }} semaphore
    * @param {number} blocked see `halveIfSlow`
    */
   noteAnswer(began, at, { hasQueue }, blocked = 0) {
@@ -77,4 +77,4 @@ class Limit {
   }
 }
 
-exports.Limit = Limit;
+exports.AdmissionLimit = AdmissionLimit;

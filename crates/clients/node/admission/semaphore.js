@@ -13,7 +13,7 @@ const {
 const { TIMER_MAX } = require("../platform/clock.js");
 const { addAbortAction, removeAbortAction } = require("../platform/signals.js");
 
-class Line {
+class Semaphore {
   #size;
   #taken = 0;
   /** @type {Set<() => void>} */
@@ -92,4 +92,4 @@ class Line {
   }
 }
 
-exports.Line = Line;
+exports.Semaphore = Semaphore;

@@ -8,7 +8,7 @@ const { performance, setTimeout } = require("../platform/builtins.js");
 // How often the meter checks. A check may be late by as much without counting.
 const TICK = 10;
 
-class LagMeter {
+class StallMeter {
   #isNeeded;
   /** The sum up to the last check. */
   #before = 0;
@@ -71,4 +71,4 @@ class LagMeter {
   }
 }
 
-exports.LagMeter = LagMeter;
+exports.StallMeter = StallMeter;

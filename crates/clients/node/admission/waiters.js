@@ -4,25 +4,25 @@
 "use strict";
 
 const { HeldError, RefusedError } = require("../protocol/errors.js");
-const { Line } = require("./semaphore.js");
+const { Semaphore } = require("./semaphore.js");
 
 const WAITERS_MAX = 128;
 const EXTRAS_MAX = 128;
 
 class Waiters {
-  /** @type {Map<string, Line>} */
-  #lines = new Map();
+  /** @type {Map<string, Semaphore>} */
+  #semaphores = new Map();
   /**
-   * The callers that have passed a full line: one for each list of holds. In the
-   * queue they would hide a deadlock from the leader.
+   * The callers that have bypassed a full semaphore: one for each list of holds. In
+   * its queue they would hide a deadlock from the leader.
    *
    * @type {Set<string>}
    */
   #extras = new Set();
   /**
-   * The latest refusal of a caller that has tried beside each line.
+   * For each semaphore, the latest refusal of a caller that has bypassed it.
    *
-   * @type {WeakMap<Line, Error>}
+   * @type {WeakMap<Semaphore, Error>}
    */
   #refusals = new WeakMap();
 
@@ -43,7 +43,7 @@ class Waiters {
     // With the owner, a nested acquire never queues behind callers that wait for
     // its lock.
     const key = JSON.stringify([locks, owner, due?.schedule, unlessDone]);
-    const ahead = this.#lines.get(key);
+    const ahead = this.#semaphores.get(key);
     // If the callers ahead can't fill the lock, only a node can say that it is full.
     if (claim.holdersMax > WAITERS_MAX && ahead?.isFull) {
       // A refusal from now on counts for this caller too. Otherwise the tries of
@@ -62,9 +62,10 @@ class Waiters {
         this.#refusals.set(ahead, error);
       }
     }
-    const line = this.#lines.get(key) ?? new Line(() => WAITERS_MAX);
-    this.#lines.set(key, line);
-    if (!line.tryEnter()) {
+    const semaphore =
+      this.#semaphores.get(key) ?? new Semaphore(() => WAITERS_MAX);
+    this.#semaphores.set(key, semaphore);
+    if (!semaphore.tryEnter()) {
       const extra = key + holds;
       const hasFence = /\d/.test(holds);
       const hasRoom = this.#extras.size < EXTRAS_MAX;
@@ -72,13 +73,13 @@ class Waiters {
         this.#extras.add(extra);
         return acquire().finally(() => this.#extras.delete(extra));
       }
-      if (!(await line.queue(() => waitEnd, { signal }))) return acquire();
+      if (!(await semaphore.queue(() => waitEnd, { signal }))) return acquire();
     }
     try {
       return await acquire();
     } finally {
-      line.leave();
-      if (line.isEmpty) this.#lines.delete(key);
+      semaphore.leave();
+      if (semaphore.isEmpty) this.#semaphores.delete(key);
     }
   }
 }

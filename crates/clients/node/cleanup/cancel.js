@@ -1,5 +1,5 @@
-// The clean-up after an acquire whose tries may get a lock that no caller knows
-// of. A cancel ends them. All times are in milliseconds.
+// The cancel of an acquire is sent here. It ends the open copies of the request,
+// which may get a lock that no caller knows of. All times are in milliseconds.
 
 "use strict";
 
@@ -13,7 +13,7 @@ const { UnavailableError } = require("../protocol/errors.js");
 // The caller waits for this long, and four round trips: the program may exit next.
 const WAIT_MIN = 500;
 
-class Leftovers {
+class CleanupCancel {
   #cluster;
   #request;
 
@@ -60,16 +60,16 @@ class Leftovers {
         body,
         timeout: this.#wait,
         // A second node is asked while the caller still waits.
-        patience: this.#wait / 2,
+        hedgeDelay: this.#wait / 2,
         background: true,
-        isChore: true,
+        isCleanup: true,
       });
     } catch (error) {
       if (error instanceof UnavailableError) {
-        this.#cluster.chores.add(CANCEL, { body });
+        this.#cluster.cleanupQueue.add(CANCEL, { body });
       }
     }
   }
 }
 
-exports.Leftovers = Leftovers;
+exports.CleanupCancel = CleanupCancel;

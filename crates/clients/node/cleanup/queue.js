@@ -1,9 +1,9 @@
-// The releases and cancels that no node has answered, and that no caller waits
-// for. They are repeated in the background. A chore that is dropped leaves its
-// lock to expire. All times are in milliseconds.
+// The queue of releases and cancels that no node has answered, and that no caller
+// waits for. They are repeated in the background. If a task is dropped, its lock
+// is left to expire. All times are in milliseconds.
 //
-// A connecting socket keeps the program running, even after unref(). So chores
-// go in rounds, and between two rounds the program can exit.
+// A connecting socket keeps the program running, even after unref(). So the tasks
+// run in rounds, and between two rounds the program can exit.
 
 "use strict";
 
@@ -13,29 +13,29 @@ const { UnavailableError } = require("../protocol/errors.js");
 const { outsideTask } = require("../registry/task.js");
 
 /**
- * @typedef {import("../retry/loop.js").CallOptions} CallOptions
+ * @typedef {import("../retry/loop.js").RetryOptions} RetryOptions
  *
- * @typedef {object} Chore
+ * @typedef {object} CleanupTask
  * @property {string} path
- * @property {CallOptions} options
+ * @property {RetryOptions} options
  * @property {number} since
  */
 
 const QUEUE_MAX = 10_000;
 const AT_ONCE_MAX = 8;
-// For this long a chore starts new tries. Then it makes room for the next one.
+// For this long a task starts new tries. Then it makes room for the next one.
 const TURN = 1_000;
 // The pause after a round without any answer.
 const PAUSE = 1_000;
 // Far above the usual TTL, because no lock expires during an outage.
 const AGE_MAX = 3_600_000;
 
-class Chores {
+class CleanupQueue {
   #cluster;
   /**
    * The next one comes first. It stays here while it is under way.
    *
-   * @type {Set<Chore>}
+   * @type {Set<CleanupTask>}
    */
   #queue = new Set();
   #isWorking = false;
@@ -47,7 +47,7 @@ class Chores {
 
   /**
    * @param {string} path
-   * @param {CallOptions} options
+   * @param {RetryOptions} options
    */
   add(path, options) {
     if (this.#queue.size >= QUEUE_MAX) return;
@@ -63,26 +63,26 @@ class Chores {
       await new Promise((resolve) => setTimeout(resolve, pause).unref());
       const round = this.#first(count);
       const answered = await Promise.all(round.map((one) => this.#try(one)));
-      for (const [index, chore] of round.entries()) {
-        this.#queue.delete(chore);
-        if (!answered[index]) this.#queue.add(chore);
+      for (const [index, task] of round.entries()) {
+        this.#queue.delete(task);
+        if (!answered[index]) this.#queue.add(task);
       }
-      // In an outage, one chore is enough to find out when it is over.
+      // In an outage, one task is enough to find out when it is over.
       [pause, count] = answered.includes(true) ? [0, AT_ONCE_MAX] : [PAUSE, 1];
     }
     this.#isWorking = false;
   }
 
   /**
-   * Drops the chores at the front that are too old, and returns the next ones.
+   * Drops the tasks at the front that are too old, and returns the next ones.
    *
    * @param {number} count
    */
   #first(count) {
-    const [first, time] = [/** @type {Chore[]} */ ([]), now()];
-    for (const chore of this.#queue) {
-      if (time - chore.since >= AGE_MAX) this.#queue.delete(chore);
-      else if (first.push(chore) === count) break;
+    const [first, time] = [/** @type {CleanupTask[]} */ ([]), now()];
+    for (const task of this.#queue) {
+      if (time - task.since >= AGE_MAX) this.#queue.delete(task);
+      else if (first.push(task) === count) break;
     }
     return first;
   }
@@ -90,10 +90,10 @@ class Chores {
   /**
    * Says whether a node has answered.
    *
-   * @param {Chore} chore
+   * @param {CleanupTask} task
    */
   async #try({ path, options }) {
-    const how = { timeout: TURN, background: true, isChore: true };
+    const how = { timeout: TURN, background: true, isCleanup: true };
     try {
       await this.#cluster.call(path, { ...options, ...how });
     } catch (error) {
@@ -103,4 +103,4 @@ class Chores {
   }
 }
 
-exports.Chores = Chores;
+exports.CleanupQueue = CleanupQueue;

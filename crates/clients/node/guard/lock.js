@@ -117,10 +117,10 @@ class Lock {
         await this.#keep(keep, left, validFor);
       } else {
         const body = { ...lease.proof, result };
-        const mayBeLate = lease.holding.claim.owner === undefined;
+        const mayBeLate = lease.heldToken.claim.owner === undefined;
         const options = { body, done: {}, mayBeLate };
         const send = () => this.#cluster.callInTurn(RELEASE, options);
-        await lease.holding.release(send, lease.deadline);
+        await lease.heldToken.release(send, lease.deadline);
       }
     } catch (error) {
       if (!lease.isKeepTried) this.#afterFailedRelease(error, result);
@@ -149,13 +149,13 @@ class Lock {
       ...proof,
       result: lostReason && this.period ? "failed" : result,
     };
-    this.#cluster.chores.add(RELEASE, { body });
+    this.#cluster.cleanupQueue.add(RELEASE, { body });
   }
 
   async #keep(keep, left, timeout) {
-    const { proof, patience, holding } = this.#lease;
-    holding.keepUntil(now() + left);
-    const options = { timeout, patience, persists: true };
+    const { proof, hedgeDelay, heldToken } = this.#lease;
+    heldToken.keepUntil(now() + left);
+    const options = { timeout, hedgeDelay, persists: true };
     const markDone = (ttl) => {
       const body = { ...proof, ttl_ms: ttl, done: true };
       return this.#cluster.call(RENEW, { ...options, body });

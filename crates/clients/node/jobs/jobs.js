@@ -4,7 +4,7 @@
 "use strict";
 
 const { DECLARE_JOB, GET_JOB, RELEASE } = require("../protocol/responses.js");
-const { Call } = require("../retry/loop.js");
+const { RetryLoop } = require("../retry/loop.js");
 const { harmless } = require("../platform/log.js");
 
 /**
@@ -60,16 +60,16 @@ async function declareJob(cluster, name, terms) {
  * @param {number} timeout for how long the lock is still valid
  */
 async function releaseDone(cluster, lease, fence, timeout) {
-  const { proof, patience } = lease;
+  const { proof, hedgeDelay } = lease;
   const body = { ...proof, result: "done" };
-  const options = { body, timeout, patience, persists: true };
-  const call = new Call(cluster, RELEASE, options);
+  const options = { body, timeout, hedgeDelay, persists: true };
+  const loop = new RetryLoop(cluster, RELEASE, options);
   try {
-    await call.reply;
+    await loop.reply;
   } catch (error) {
     // Only the record says whether an earlier try has released the lock, or
     // whether it has expired.
-    if (call.mayHaveTakenEffect) {
+    if (loop.mayHaveTakenEffect) {
       const job = await readJob(cluster, proof.name).catch(() => undefined);
       if (job?.last_success?.fence === fence) return;
     }

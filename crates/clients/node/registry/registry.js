@@ -57,17 +57,17 @@ class Index {
   }
 }
 
-/** @type {Map<string, Holding>} */
-const holdingsByToken = new Map();
-/** @type {Index<Holding>} */
-const holdingsByKey = new Index();
-/** @type {Index<Flight>} */
+/** @type {Map<string, HeldToken>} */
+const heldByToken = new Map();
+/** @type {Index<HeldToken>} */
+const heldByKey = new Index();
+/** @type {Index<AcquireInFlight>} */
 const flightsByName = new Index();
 /** @type {Index<Release>} */
 const releasesByName = new Index();
 
 /** One token, and the leases of its guards. */
-class Holding {
+class HeldToken {
   /** @type {Set<Lease>} */
   #leases = new Set();
   #keptUntil = -Infinity;
@@ -92,11 +92,11 @@ class Holding {
    */
   static join(lease, claim) {
     const { token } = lease.proof;
-    const holding = holdingsByToken.get(token) ?? new Holding(token, claim);
-    holding.#leases.add(lease);
-    holding.#putOff = undefined;
-    holding.#file();
-    return holding;
+    const heldToken = heldByToken.get(token) ?? new HeldToken(token, claim);
+    heldToken.#leases.add(lease);
+    heldToken.#putOff = undefined;
+    heldToken.#file();
+    return heldToken;
   }
 
   /**
@@ -106,8 +106,8 @@ class Holding {
    * @param {string} token
    */
   static joinBare(token) {
-    const holding = holdingsByToken.get(token);
-    if (holding) holding.#putOff = undefined;
+    const heldToken = heldByToken.get(token);
+    if (heldToken) heldToken.#putOff = undefined;
   }
 
   get isHeld() {
@@ -194,17 +194,17 @@ class Holding {
     const isInUse =
       this.#leases.size > 0 || this.#putOff || (this.#isKept && this.#isWanted);
     if (isInUse && !this.#isFreed) {
-      holdingsByToken.set(token, this);
-      if (claim.key) holdingsByKey.add(claim.key, this);
-    } else if (holdingsByToken.get(token) === this) {
-      holdingsByToken.delete(token);
-      holdingsByKey.delete(claim.key, this);
+      heldByToken.set(token, this);
+      if (claim.key) heldByKey.add(claim.key, this);
+    } else if (heldByToken.get(token) === this) {
+      heldByToken.delete(token);
+      heldByKey.delete(claim.key, this);
     }
   }
 }
 
 /** An acquire with an owner that is in flight. */
-class Flight {
+class AcquireInFlight {
   /**
    * The releases of its locks that have been in flight at the same time.
    *
@@ -223,10 +223,10 @@ class Flight {
     for (const name of claim.names) flightsByName.add(name, this);
   }
 
-  /** Call it after the guard, if there is one, has joined its Holding. */
+  /** Call it after the guard, if there is one, has joined its HeldToken. */
   end() {
     for (const name of this.claim.names) flightsByName.delete(name, this);
-    for (const holding of holdingsByKey.get(this.claim.key)) holding.resume();
+    for (const heldToken of heldByKey.get(this.claim.key)) heldToken.resume();
   }
 }
 
@@ -236,8 +236,8 @@ class Flight {
  * @param {Claim} claim
  */
 function isNested(claim) {
-  const holdings = holdingsByKey.get(claim.key);
-  return holdings.some((one) => one.isHeld && one.claim.isLike(claim));
+  const heldTokens = heldByKey.get(claim.key);
+  return heldTokens.some((one) => one.isHeld && one.claim.isLike(claim));
 }
 
 /**
@@ -257,11 +257,12 @@ function releasesOf({ names }) {
  * @param {Send} send
  */
 function releaseToken(cluster, { name, token }, send) {
-  const holding = holdingsByToken.get(token);
+  const heldToken = heldByToken.get(token);
   const isRightLock =
-    holding?.claim.names.includes(name) && cluster.mayBe(holding.claim.cluster);
-  return holding && isRightLock
-    ? holding.free(send)
+    heldToken?.claim.names.includes(name) &&
+    cluster.mayBe(heldToken.claim.cluster);
+  return heldToken && isRightLock
+    ? heldToken.free(send)
     : startRelease(name, token, undefined, send);
 }
 
@@ -286,8 +287,8 @@ function startRelease(name, token, claim, send) {
   return reply;
 }
 
-exports.Flight = Flight;
-exports.Holding = Holding;
+exports.AcquireInFlight = AcquireInFlight;
+exports.HeldToken = HeldToken;
 exports.isNested = isNested;
 exports.releasesOf = releasesOf;
 exports.releaseToken = releaseToken;

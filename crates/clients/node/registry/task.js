@@ -82,8 +82,8 @@ function lazyKindOf(value) {
 
 /** What the running task holds: one claim for each token. */
 function claimsOfTask() {
-  const holdings = new Set(leasesOfTask().map((lease) => lease.holding));
-  return Array.from(holdings, (holding) => holding.claim);
+  const heldTokens = new Set(leasesOfTask().map((lease) => lease.heldToken));
+  return Array.from(heldTokens, (heldToken) => heldToken.claim);
 }
 
 function leasesOfTask() {

@@ -10,7 +10,7 @@ const {
   RENEW,
 } = require("../protocol/responses.js");
 const { performance } = require("../platform/builtins.js");
-const { Call } = require("../retry/loop.js");
+const { RetryLoop } = require("../retry/loop.js");
 const { now } = require("../platform/clock.js");
 
 /**
@@ -53,7 +53,7 @@ class Batch {
   #cluster;
   #address;
   #listener;
-  #call;
+  #loop;
   /** The leases that still want its answer. */
   #waiting;
   #isHandedBack = false;
@@ -77,17 +77,17 @@ class Batch {
     this.#address = address;
     this.#listener = listener;
     this.#waiting = new Set(leases);
-    this.#call = new Call(cluster, BATCH, {
+    this.#loop = new RetryLoop(cluster, BATCH, {
       address,
       body: { operations: leases.map(operation) },
       // No further try starts, but a slow one is heard out.
       timeout: 0,
-      patience: Math.min(...leases.map((lease) => lease.patience)),
+      hedgeDelay: Math.min(...leases.map((lease) => lease.hedgeDelay)),
       background: true,
       onFailure: ({ isDown = false }) => (this.#isDown = isDown),
       onSlow: (attempt) => this.#takeSilence(attempt),
     });
-    this.ended = this.#call.reply.then(
+    this.ended = this.#loop.reply.then(
       (reply) => this.#take(leases, reply),
       () => this.#fail(),
     );
@@ -98,11 +98,11 @@ class Batch {
     if (!this.#waiting.delete(lease) || this.#waiting.size > 0) return;
     // A late answer would still end the pause.
     if (this.#pausedAt !== undefined) return;
-    this.#call.cancel(new Error("no lock needs the answer"));
+    this.#loop.cancel(new Error("no lock needs the answer"));
   }
 
   useIdleConnection() {
-    return this.#waiting.size > 0 && this.#call.useIdleConnection();
+    return this.#waiting.size > 0 && this.#loop.useIdleConnection();
   }
 
   /**

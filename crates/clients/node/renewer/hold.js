@@ -8,7 +8,7 @@ const { forgetGuard } = require("../registry/caller-holds.js");
 const { now } = require("../platform/clock.js");
 const { NotHolderError } = require("../protocol/errors.js");
 const { printable } = require("../platform/log.js");
-const { Holding } = require("../registry/registry.js");
+const { HeldToken } = require("../registry/registry.js");
 
 /** @typedef {import("../index.js").LostReason} LostReason */
 
@@ -57,8 +57,8 @@ class Lease {
     this.deadline = deadlineOf(granted);
     this.#renewer = renewer;
     this.#log = claim.cluster.log;
-    /** @type {Holding} */
-    this.holding = Holding.join(this, claim);
+    /** @type {HeldToken} */
+    this.heldToken = HeldToken.join(this, claim);
     renewer.watch(this);
   }
 
@@ -90,7 +90,7 @@ class Lease {
   }
 
   /** After how much silence another node is asked. */
-  get patience() {
+  get hedgeDelay() {
     return Math.min(1_000, this.ttl / 8);
   }
 
@@ -117,7 +117,7 @@ class Lease {
   end() {
     this.hasEnded = true;
     this.#renewer.forget(this);
-    this.holding.leave(this);
+    this.heldToken.leave(this);
     forgetGuard(this);
   }
 

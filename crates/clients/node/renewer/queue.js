@@ -6,7 +6,7 @@
 const CHUNK_MAX = 256;
 
 /** @template {object} Item */
-class Schedule {
+class RenewerQueue {
   /** @type {{ at: number, item: Item, chunk: object[] }[][]} No chunk is empty. */
   #chunks = [];
   /** The property in which an item has its entry. A large Map is much slower. */
@@ -77,4 +77,4 @@ class Schedule {
   }
 }
 
-exports.Schedule = Schedule;
+exports.RenewerQueue = RenewerQueue;

@@ -1,5 +1,6 @@
-// The renewals of all locks of one client, on one timer. Renewals that are due
-// together share a batch. All times are in milliseconds.
+// The renewals of all locks of one client, on one timer. A failed renewal is
+// retried here, first by its retry loop, and then by `#tryAgain` or `#takeFailure`.
+// Renewals that are due together share a batch. All times are in milliseconds.
 
 "use strict";
 
@@ -10,9 +11,9 @@ const {
   performance,
   setTimeout,
 } = require("../platform/builtins.js");
-const { Call } = require("../retry/loop.js");
+const { RetryLoop } = require("../retry/loop.js");
 const { now } = require("../platform/clock.js");
-const { Schedule } = require("./queue.js");
+const { RenewerQueue } = require("./queue.js");
 const { outsideTask } = require("../registry/task.js");
 
 /** @typedef {import("./hold.js").Lease} Lease */
@@ -23,9 +24,9 @@ const IN_FLIGHT = 16;
 // stuck renewals, a slow link or a blocked event loop don't starve it.
 const OVERDUE = 100;
 const IN_FLIGHT_MAX = 256;
-// Only this many renewals are brisk at a time, since each of their tries takes a
-// file descriptor.
-const BRISK_MAX = 8;
+// Only this many renewals hedge eagerly at a time, since each of their tries takes
+// a file descriptor.
+const EAGER_MAX = 8;
 // Timers stand still while the machine is suspended.
 const SLEEP_MAX = 1_000;
 const WARNING_INTERVAL = 30_000;
@@ -38,18 +39,18 @@ const RESERVE = 1 / 3;
 
 class Renewer {
   #cluster;
-  /** @type {Schedule<Lease>} */
-  #renewals = new Schedule();
+  /** @type {RenewerQueue<Lease>} */
+  #renewals = new RenewerQueue();
   /**
    * Those of `#renewals` that may join a batch, by when they may.
    *
-   * @type {Schedule<Lease>}
+   * @type {RenewerQueue<Lease>}
    */
-  #joiners = new Schedule();
-  /** @type {Schedule<Lease>} */
-  #deadlines = new Schedule();
-  /** @type {Map<Lease, Call>} */
-  #calls = new Map();
+  #joiners = new RenewerQueue();
+  /** @type {RenewerQueue<Lease>} */
+  #deadlines = new RenewerQueue();
+  /** @type {Map<Lease, RetryLoop>} */
+  #loops = new Map();
   /** @type {Set<Batch>} */
   #batches = new Set();
   /** @type {NodeJS.Timeout | undefined} */
@@ -83,27 +84,27 @@ class Renewer {
 
   /** @param {Lease} lease */
   forget(lease) {
-    this.#unschedule(lease);
+    this.#dequeue(lease);
     this.#deadlines.delete(lease);
     this.#stopAsking(lease);
   }
 
   /** @param {Lease} lease */
-  #unschedule(lease) {
+  #dequeue(lease) {
     this.#renewals.delete(lease);
     this.#joiners.delete(lease);
   }
 
   /** @param {Lease} lease */
   #stopAsking(lease) {
-    this.#calls.get(lease)?.cancel(new Error("the answer is not needed"));
-    this.#calls.delete(lease);
+    this.#loops.get(lease)?.cancel(new Error("the answer is not needed"));
+    this.#loops.delete(lease);
     for (const batch of this.#batches) batch.forget(lease);
   }
 
   /** When the next request may start. */
   get #nextTurn() {
-    const inFlight = this.#calls.size + this.#batches.size;
+    const inFlight = this.#loops.size + this.#batches.size;
     if (inFlight >= IN_FLIGHT_MAX) return Infinity;
     return this.#renewals.next + (inFlight < IN_FLIGHT ? 0 : OVERDUE);
   }
@@ -148,7 +149,7 @@ class Renewer {
    * @param {Lease[]} leases
    */
   async #renewTogether(address, leases) {
-    for (const lease of leases) this.#unschedule(lease);
+    for (const lease of leases) this.#dequeue(lease);
     const batch = new Batch(this.#cluster, address, leases, {
       onRenewed: (lease, reply) => this.#takeRenewal(lease, reply),
       onNotHolder: (lease, message) => lease.lose("not_holder", message),
@@ -169,15 +170,15 @@ class Renewer {
   #tryAgain(leases, odd) {
     const time = now();
     const isOutage = this.#cluster.addresses.forBatch()?.hasJustFailed;
-    // In an outage one lease goes alone. Its call finds out which address works,
-    // also the leader's own, and reports the trouble.
-    const scout = isOutage && this.#calls.size === 0 ? leases[0] : undefined;
+    // In an outage one lease goes alone, as a probe. It finds out which address
+    // works, also the leader's own, and reports the trouble.
+    const probe = isOutage && this.#loops.size === 0 ? leases[0] : undefined;
     for (const lease of leases) {
       const isUrgent = lease.deadline - time < lease.ttl * RESERVE;
-      const isAlone = isUrgent || lease === scout || odd.has(lease);
+      const isAlone = isUrgent || lease === probe || odd.has(lease);
       const isPaused = isOutage && !isAlone;
       const at = isPaused
-        ? time + lease.patience / 4
+        ? time + lease.hedgeDelay / 4
         : Math.min(lease.due, time);
       this.#renewals.set(lease, at);
       if (!isAlone) this.#joiners.set(lease, at);
@@ -190,24 +191,24 @@ class Renewer {
    * @param {number} time
    */
   async #renewAlone(lease, time) {
-    this.#unschedule(lease);
+    this.#dequeue(lease);
     if (lease.hasEnded) return;
-    const call = new Call(this.#cluster, RENEW, {
+    const loop = new RetryLoop(this.#cluster, RENEW, {
       body: lease.renewal,
       timeout: lease.deadline - time,
-      patience: lease.patience,
+      hedgeDelay: lease.hedgeDelay,
       persists: true,
-      isBrisk: this.#calls.size < BRISK_MAX,
+      hedgesEagerly: this.#loops.size < EAGER_MAX,
       mustBeValid: true,
       background: true,
       onTrouble: (trouble) => this.#note(lease, trouble),
     });
-    this.#calls.set(lease, call);
+    this.#loops.set(lease, loop);
     try {
-      this.#takeRenewal(lease, await call.reply);
+      this.#takeRenewal(lease, await loop.reply);
     } catch (error) {
       // Otherwise the lease has ended, or a slow batch has renewed it.
-      if (this.#calls.get(lease) === call) {
+      if (this.#loops.get(lease) === loop) {
         this.#takeFailure(lease, /** @type {NodeJS.ErrnoException} */ (error));
       }
     }
@@ -217,7 +218,7 @@ class Renewer {
   #useFreePlace() {
     // On a blocked event loop a new connection may take longer than a node
     // allows, so the one that is free now goes to the oldest renewal without.
-    for (const other of [...this.#batches, ...this.#calls.values()]) {
+    for (const other of [...this.#batches, ...this.#loops.values()]) {
       if (other.useIdleConnection()) break;
     }
     this.#renewWhatIsDue(now());
@@ -238,7 +239,7 @@ class Renewer {
    * @param {NodeJS.ErrnoException} error
    */
   #takeFailure(lease, { code, message }) {
-    this.#calls.delete(lease);
+    this.#loops.delete(lease);
     if (code === "not_holder" || code === "wrong_cluster") {
       return lease.lose(code, message);
     }
@@ -246,7 +247,7 @@ class Renewer {
       lease.isTtlRefused = true;
       return this.#renewals.set(lease, now());
     }
-    this.#renewals.set(lease, now() + lease.patience);
+    this.#renewals.set(lease, now() + lease.hedgeDelay);
     this.#note(lease, message);
   }
 

@@ -7,8 +7,8 @@ const { Addresses } = require("../transport/address.js");
 const { Admission } = require("../admission/admission.js");
 const { judge, LIVEZ } = require("../protocol/responses.js");
 const { fs, performance, tls } = require("../platform/builtins.js");
-const { Call } = require("./loop.js");
-const { Chores } = require("../cleanup/queue.js");
+const { RetryLoop } = require("./loop.js");
+const { CleanupQueue } = require("../cleanup/queue.js");
 const { afterTurns } = require("../platform/clock.js");
 const { Exchange } = require("../transport/exchange.js");
 const { savedText } = require("../transport/credentials.js");
@@ -29,8 +29,8 @@ class Cluster {
    */
   id;
   admission = new Admission();
-  /** @type {Chores} */
-  chores = new Chores(this);
+  /** @type {CleanupQueue} */
+  cleanupQueue = new CleanupQueue(this);
   /** When a waiter borrowed a connection that it has not given back yet. */
   borrowedAt = -Infinity;
   /** @type {Set<() => void>} */
@@ -64,10 +64,10 @@ class Cluster {
    * Resolves to the reply that decided the call.
    *
    * @param {string} path
-   * @param {import("./loop.js").CallOptions} [options]
+   * @param {import("./loop.js").RetryOptions} [options]
    */
   call(path, options = {}) {
-    return new Call(this, path, options).reply;
+    return new RetryLoop(this, path, options).reply;
   }
 
   /**
@@ -75,7 +75,7 @@ class Cluster {
    * under way, and that time counts towards the timeout.
    *
    * @param {string} path
-   * @param {import("./loop.js").CallOptions} options
+   * @param {import("./loop.js").RetryOptions} options
    */
   callInTurn(path, options) {
     const started = performance.now();

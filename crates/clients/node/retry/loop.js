@@ -1,8 +1,8 @@
-// One call to the cluster: it tries addresses until one answer decides. All
-// times are in milliseconds.
+// The retry loop of every request, including renewals and cancels: it tries
+// addresses until one answer decides. All times are in milliseconds.
 //
-// A slow try stays open while the next one starts, because it may still be the
-// first to be answered. These hold at all times:
+// The loop hedges: a slow try stays open while the next one starts, because it may
+// still be the first to be answered. These hold at all times:
 //
 // 1. An address has at most one open try that is not slow yet.
 // 2. There are at most two more open tries than addresses.
@@ -41,7 +41,7 @@ const { addAbortAction, removeAbortAction } = require("../platform/signals.js");
  * @typedef {import("../protocol/responses.js").Reply} Reply
  * @typedef {import("../protocol/responses.js").Verdict} Verdict
  *
- * @typedef {object} CallOptions
+ * @typedef {object} RetryOptions
  * @property {Json} [body] makes it a POST
  * @property {URLSearchParams} [query]
  * @property {Address} [address] where its first try goes. Default: the best one
@@ -49,16 +49,16 @@ const { addAbortAction, removeAbortAction } = require("../platform/signals.js");
  * @property {number} [wait] its time before `timeout` begins
  * @property {boolean} [queues] it waits at a node for a lock, during `wait`
  * @property {string} [holds] the header `lockstead-holds` of a try that waits
- * @property {import("../admission/admission.js").Ticket} [ticket] that of an acquire
+ * @property {import("../admission/admission.js").AdmissionEntry} [entry] the admission of an acquire
  * @property {number} [timeout] default: that of the client
- * @property {number} [patience] the silence after which the next try starts
+ * @property {number} [hedgeDelay] the silence after which the next try starts
  * @property {boolean} [persists] it goes on even if the endpoints look wrong
- * @property {boolean} [isBrisk] it sends more copies to a single endpoint, where
- *   any of them may lead to a dead host
+ * @property {boolean} [hedgesEagerly] it sends more copies to a single endpoint,
+ *   where any of them may lead to a dead host
  * @property {boolean} [mustBeValid] a renewal that has run out is no answer
  * @property {Json} [done] the answer if another try has ended the lock
  * @property {boolean} [background] it doesn't keep the program running
- * @property {boolean} [isChore] a try that can't connect is closed early, since
+ * @property {boolean} [isCleanup] a try that can't connect is closed early, since
  *   it would keep the program running
  * @property {boolean} [mayBeLate] a release whose token nobody else can have. Its
  *   time in the queue doesn't run while the event loop is blocked
@@ -66,7 +66,7 @@ const { addAbortAction, removeAbortAction } = require("../platform/signals.js");
  * @property {(trouble: string) => void} [onTrouble] all endpoints have had some
  * @property {(verdict: Verdict) => void} [onFailure] a try has decided nothing
  * @property {(attempt: Try) => void} [onSlow] a try is silent for longer than
- *   `patience`
+ *   `hedgeDelay`
  *
  * @typedef {object} Try
  * @property {Address} address
@@ -82,7 +82,7 @@ const { addAbortAction, removeAbortAction } = require("../platform/signals.js");
  * @property {(() => void)[]} timers
  */
 
-const PATIENCE = 1_000;
+const HEDGE_DELAY = 1_000;
 // A node answers within 5 s. Only a try that is older than this is given up.
 const STALE = 6_000;
 const PAUSE_MIN = 50;
@@ -92,11 +92,11 @@ const POLL_MAX = 5_000;
 const BRIEF_POLL = 5;
 const HELD_CODES = ["held", "done", "already_done"];
 const EXTRA_TRIES_MAX = 2;
-// How many more tries a brisk call may have open. Its pace halves after them, so
-// that a late answer still finds its try.
-const BRISK_TRIES = 6;
+// How many more tries may be open with eager hedging. The hedge delay doubles after
+// them, so that a late answer still finds its try.
+const EAGER_TRIES = 6;
 
-class Call {
+class RetryLoop {
   /** @type {Promise<Reply>} */
   reply;
   /** Whether a try that has not decided the call may have taken effect. */
@@ -153,14 +153,14 @@ class Call {
   /**
    * @param {import("./cluster.js").Cluster} cluster
    * @param {string} path
-   * @param {CallOptions} options
+   * @param {RetryOptions} options
    */
   constructor(cluster, path, options) {
     this.#cluster = cluster;
     this.#path = path;
     this.#options = options;
     this.#key = cluster.key.secret;
-    this.#triesFirst = options.ticket?.isBusy ?? false;
+    this.#triesFirst = options.entry?.isBusy ?? false;
     this.reply = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -187,8 +187,8 @@ class Call {
   useIdleConnection() {
     const [only, other] = this.#open;
     if (!only || other || only.exchange.mayHaveArrived) return false;
-    const { patience = PATIENCE } = this.#options;
-    if (performance.now() - only.started < patience) return false;
+    const { hedgeDelay = HEDGE_DELAY } = this.#options;
+    if (performance.now() - only.started < hedgeDelay) return false;
     if (!only.address.hasIdle) return false;
     only.age = "slow";
     this.#start(only.address);
@@ -285,15 +285,17 @@ class Call {
     }
   }
 
-  get #isBrisk() {
-    return this.#options.isBrisk && this.#cluster.addresses.given.length === 1;
+  get #hedgesEagerly() {
+    return (
+      this.#options.hedgesEagerly && this.#cluster.addresses.given.length === 1
+    );
   }
 
   /** Whether no address may get a second try beside an open one. */
   get #isFull() {
     const addresses = Array.from(this.#open, (one) => one.address);
     const extra = addresses.length - new Set(addresses).size;
-    return extra >= EXTRA_TRIES_MAX + (this.#isBrisk ? BRISK_TRIES : 0);
+    return extra >= EXTRA_TRIES_MAX + (this.#hedgesEagerly ? EAGER_TRIES : 0);
   }
 
   /** @param {Address} address */
@@ -307,8 +309,8 @@ class Call {
 
   #pauseRound() {
     if (this.#pause) return;
-    const { patience = PATIENCE, background } = this.#options;
-    const longest = Math.min(PAUSE_MIN * 2 ** this.#rounds++, patience);
+    const { hedgeDelay = HEDGE_DELAY, background } = this.#options;
+    const longest = Math.min(PAUSE_MIN * 2 ** this.#rounds++, hedgeDelay);
     const goOn = () => {
       this.#pause = undefined;
       this.#advance("at once");
@@ -327,7 +329,7 @@ class Call {
    *   of another one as well, so a client that has no id yet greets a node first
    */
   #start(address, isGreeting = !this.#cluster.id) {
-    const { query, background, isChore, holds } = this.#options;
+    const { query, background, isCleanup, holds } = this.#options;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
     const isBorrowing = waitLeft > 0 && this.#mayBorrow();
     const longest = isBorrowing ? BRIEF_POLL : POLL_MAX;
@@ -335,7 +337,7 @@ class Call {
     const waitsOn = waitLeft > wait;
     if (wait > 0) {
       for (const other of this.#open) this.#close(other);
-      this.#options.ticket?.beginWait();
+      this.#options.entry?.beginWait();
     }
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
     const body = isGreeting ? undefined : this.#body(wait, waitsOn);
@@ -353,7 +355,7 @@ class Call {
         headers,
         content,
         background,
-        spares: this.#options.ticket?.isBusy ? sparedIfBusy : 0,
+        spares: this.#options.entry?.isBusy ? sparedIfBusy : 0,
       }),
       isGreeting,
       key: this.#key,
@@ -370,7 +372,7 @@ class Call {
     this.#cluster.addresses.asking(address);
     if (wait > 0) this.#watchWait(attempt);
     else this.#watchAge(attempt);
-    if (isChore) this.#watchConnecting(attempt);
+    if (isCleanup) this.#watchConnecting(attempt);
     attempt.exchange.outcome
       .then((outcome) => this.#take(attempt, outcome))
       .catch((error) => this.cancel(error));
@@ -383,7 +385,7 @@ class Call {
    */
   #mayBorrow() {
     const since = Math.max(this.#starvedAt, this.#cluster.borrowedAt);
-    if (performance.now() < since + PATIENCE) return false;
+    if (performance.now() < since + HEDGE_DELAY) return false;
     this.#cluster.borrowedAt = performance.now();
     return true;
   }
@@ -407,12 +409,12 @@ class Call {
   /** @param {Try} attempt */
   #watchAge(attempt) {
     const { address, exchange, timers } = attempt;
-    const { patience = PATIENCE, background } = this.#options;
+    const { hedgeDelay = HEDGE_DELAY, background } = this.#options;
     const slowTries = this.#slowTries.get(address) ?? 0;
-    const doublings = this.#isBrisk
-      ? Number(slowTries > BRISK_TRIES)
+    const doublings = this.#hedgesEagerly
+      ? Number(slowTries > EAGER_TRIES)
       : slowTries;
-    const delay = Math.min(patience * 2 ** doublings, STALE);
+    const delay = Math.min(hedgeDelay * 2 ** doublings, STALE);
     const onStale = () => {
       attempt.age = "stale";
       // A connecting socket keeps the program running, even after unref().
@@ -465,7 +467,7 @@ class Call {
       if (!exchange.isConnected) abandon("no connection");
     };
     timers.push(
-      afterTurns(PATIENCE + address.silenceMax(abandoned), checkConnection),
+      afterTurns(HEDGE_DELAY + address.silenceMax(abandoned), checkConnection),
     );
   }
 
@@ -554,7 +556,7 @@ class Call {
       this.hasPlace = error.code === "held" && body?.continued === true;
     }
     if (error.code === "held" && attempt.waitsOn) {
-      this.#options.ticket?.noteAnswer();
+      this.#options.entry?.noteAnswer();
       this.#triesFirst = false;
       this.#rounds = 0;
       this.#troubles.clear();
@@ -581,15 +583,16 @@ class Call {
   }
 
   /**
-   * Repeats a release with the hold's use number. A chore must not, because the
-   * use with that number may have begun after its caller returned.
+   * Repeats a release with the hold's use number. A cleanup task must not, because
+   * the use with that number may have begun after its caller returned.
    *
    * @param {Try} attempt
    * @param {NonNullable<Verdict["error"]>} error
    */
   #takeOtherUse({ address, body }, error) {
     const { use_number, message } = error;
-    const mayRepeat = typeof use_number === "number" && !this.#options.isChore;
+    const mayRepeat =
+      typeof use_number === "number" && !this.#options.isCleanup;
     if (!mayRepeat) return this.cancel(refusal(error));
     this.#options = { ...this.#options, body: { ...body, use_number } };
     if (this.#timeLeft > 0) return this.#start(address);
@@ -687,8 +690,8 @@ class Call {
     if (address.answeredAt < since) this.#cluster.addresses.failed(address);
     if (address.isHint) return;
     this.#troubles.set(address, verdict);
-    this.#cluster.admission.lag.noteTrouble();
-    this.#options.ticket?.noteTrouble(this.#allTroubles());
+    this.#cluster.admission.stalls.noteTrouble();
+    this.#options.entry?.noteTrouble(this.#allTroubles());
     if (!this.#allEndpoints("trouble")) return;
     this.#cluster.wantHint(this.#onHint);
     this.#options.onTrouble?.(this.#allTroubles());
@@ -734,7 +737,7 @@ class Call {
   }
 }
 
-exports.Call = Call;
-exports.PATIENCE = PATIENCE;
+exports.RetryLoop = RetryLoop;
+exports.HEDGE_DELAY = HEDGE_DELAY;
 exports.PAUSE_MIN = PAUSE_MIN;
 exports.STALE = STALE;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 
-import { Admission, Ticket } from "../admission/admission.js";
+import { Admission, AdmissionEntry } from "../admission/admission.js";
 import { Client } from "../index.js";
-import { Limit } from "../admission/limit.js";
+import { AdmissionLimit } from "../admission/limit.js";
 import { limit, newName, proxy, until } from "./support.mjs";
 
 const FIRST_LIMIT = 64;
@@ -12,12 +12,15 @@ const quiet = { hasQueue: false };
 
 /** @param {Admission} admission */
 function fill(admission) {
-  return Array.from({ length: FIRST_LIMIT }, () => new Ticket(admission));
+  return Array.from(
+    { length: FIRST_LIMIT },
+    () => new AdmissionEntry(admission),
+  );
 }
 
 describe("the limit", () => {
   test("one pause halves it once, and a quiet client gets it back", () => {
-    const adapted = new Limit();
+    const adapted = new AdmissionLimit();
     adapted.noteAnswer(0, 1, quiet);
     for (let i = 0; i < FIRST_LIMIT; i++)
       adapted.noteAnswer(1_000, 5_000, queued);
@@ -27,7 +30,7 @@ describe("the limit", () => {
   });
 
   test("a slow disk is no overload, but an old grant excuses little", () => {
-    const adapted = new Limit();
+    const adapted = new AdmissionLimit();
     adapted.noteAnswer(0, 1, quiet);
     adapted.noteGrant({ ttl_ms: 30_000, expires_in_ms: 29_700 });
     adapted.noteAnswer(1_000, 1_950, queued);
@@ -38,7 +41,7 @@ describe("the limit", () => {
   });
 
   test("it grows on a long link while callers are queued", () => {
-    const adapted = new Limit();
+    const adapted = new AdmissionLimit();
     for (let i = 0; i < 10_000; i++) adapted.noteAnswer(i, i + 300, queued);
     assert.equal(adapted.size, 2_048);
   });
@@ -52,10 +55,10 @@ describe("admission", { concurrency: true, ...limit }, () => {
     const order = [];
     const callers = [undefined, stop.signal, undefined].map(
       async (signal, number) => {
-        const ticket = new Ticket(admission);
-        await ticket.queue(Infinity, signal).catch(() => {});
+        const entry = new AdmissionEntry(admission);
+        await entry.queue(Infinity, signal).catch(() => {});
         order.push(number);
-        ticket.close();
+        entry.close();
       },
     );
     stop.abort();
@@ -69,19 +72,19 @@ describe("admission", { concurrency: true, ...limit }, () => {
     const admission = new Admission();
     const [first] = fill(admission);
     const stop = new AbortController();
-    const ticket = new Ticket(admission);
-    const admitted = ticket.queue(Infinity, stop.signal);
+    const entry = new AdmissionEntry(admission);
+    const admitted = entry.queue(Infinity, stop.signal);
     first.close();
     stop.abort();
     await assert.rejects(admitted, { name: "AbortError" });
-    ticket.close();
-    assert.ok(new Ticket(admission).hasPlace);
+    entry.close();
+    assert.ok(new AdmissionEntry(admission).hasPlace);
   });
 
   test("a caller that is turned away learns of the trouble", async () => {
     const admission = new Admission();
     fill(admission)[0].noteTrouble("a node: connection refused");
-    await assert.rejects(new Ticket(admission).queue(0), {
+    await assert.rejects(new AdmissionEntry(admission).queue(0), {
       name: "UnavailableError",
       message: /nothing was sent.*connection refused/,
     });

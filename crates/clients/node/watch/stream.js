@@ -60,11 +60,11 @@ class Stream {
   /**
    * Resolves to nothing once the events begin, or else to why they don't.
    *
-   * @param {number} patience
+   * @param {number} timeout
    * @returns {Promise<Verdict | undefined>}
    */
-  async open(patience) {
-    const cancel = this.#limit("no answer", patience);
+  async open(timeout) {
+    const cancel = this.#limit("no answer", timeout);
     try {
       while (!this.#response && !this.#failure) await this.#change();
       if (!this.#response) return this.verdict;

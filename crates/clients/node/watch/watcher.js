@@ -10,7 +10,7 @@ const {
   performance,
   setTimeout,
 } = require("../platform/builtins.js");
-const { PATIENCE, PAUSE_MIN, STALE } = require("../retry/loop.js");
+const { HEDGE_DELAY, PAUSE_MIN, STALE } = require("../retry/loop.js");
 const { refusal, UnavailableError } = require("../protocol/errors.js");
 const { decode, LineTooLongError, Parser } = require("./events.js");
 const { harmless } = require("../platform/log.js");
@@ -114,7 +114,7 @@ class Watcher {
       const stream = new Stream(address, this.#query, secret);
       this.#interrupt = () => stream.close();
       try {
-        const verdict = await stream.open(this.#patience);
+        const verdict = await stream.open(this.#openTimeout);
         if (!verdict) return yield* this.#follow(stream);
         const code = verdict.error?.code;
         if (code !== "unauthenticated" && code !== "forbidden") return verdict;
@@ -229,10 +229,10 @@ class Watcher {
    * node that hangs doesn't use up the timeout, and grows for slow links. The
    * last try is heard out.
    */
-  get #patience() {
-    const patience = Math.min(PATIENCE * 2 ** this.#rounds, SILENCE_MAX);
-    const isLast = performance.now() + patience >= this.#deadline;
-    return isLast && !this.#hasOpened ? STALE : patience;
+  get #openTimeout() {
+    const timeout = Math.min(HEDGE_DELAY * 2 ** this.#rounds, SILENCE_MAX);
+    const isLast = performance.now() + timeout >= this.#deadline;
+    return isLast && !this.#hasOpened ? STALE : timeout;
   }
 
   /** @returns {Promise<void>} */
