@@ -7,8 +7,12 @@ import java.nio.CharBuffer;
 import java.security.SecureRandom;
 import java.time.Instant;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.HexFormat;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
+import java.util.function.Function;
 import java.util.function.LongSupplier;
 import org.jspecify.annotations.Nullable;
 
@@ -31,7 +35,8 @@ final class AcquireCall {
   private static final int LABEL_BYTES_MAX = 256;
   private static final SecureRandom RANDOM = new SecureRandom();
 
-  private final GuardLifecycle engine;
+  private final Context context;
+  private final Admission admission;
   private final Claim claim;
   private final Registry.Flight flight;
   private final Map<String, Object> fields;
@@ -50,13 +55,22 @@ final class AcquireCall {
   /** The leader keeps a place in the queue for the present request ID. */
   private boolean hasPlace;
 
+  /** The parts of a client that all its acquires share. */
+  record Context(
+      RetryNodes cluster,
+      Admission admission,
+      CleanupCancel cancel,
+      Function<Thread, List<RegistryLease>> leasesOf,
+      Map<String, String> labels) {}
+
   /** A nested acquire sends no labels, because they would replace those of the outer one. */
-  AcquireCall(GuardLifecycle engine, Claim claim, Registry.Flight flight) {
-    this.engine = engine;
+  AcquireCall(Context context, Claim claim, Registry.Flight flight) {
+    this.context = context;
+    admission = context.admission();
     this.claim = claim;
     this.flight = flight;
     LockOptions options = claim.options();
-    deadlineMs = begunMs + options.waitMs() + engine.cluster.timeoutMs;
+    deadlineMs = begunMs + options.waitMs() + context.cluster().timeoutMs;
     holds = options.waitMs() > 0 ? RegistryCallerHolds.ofThisThread() : "";
     fields = claim.target();
     fields.putAll(options.fields());
@@ -72,7 +86,7 @@ final class AcquireCall {
       fields.putIfAbsent("at", Instant.now().toString());
     }
     if (!flight.entry.isHeld()) {
-      Map<String, String> labels = new HashMap<>(engine.labels);
+      Map<String, String> labels = new HashMap<>(context.labels());
       labels.putAll(options.labels());
       labels.replaceAll((name, value) -> shorten(value));
       fields.put("metadata", labels);
@@ -93,7 +107,7 @@ final class AcquireCall {
     if (claim.options().waitMs() == 0) {
       return runInTurn();
     }
-    if (engine.waiters.mayHaveRoom(claim)) {
+    if (admission.waiters.mayHaveRoom(claim)) {
       try {
         return runInTurn();
       } catch (HeldException | RefusedException e) {
@@ -101,11 +115,11 @@ final class AcquireCall {
       }
     }
     waitUntilMs = begunMs + claim.options().waitMs();
-    return engine.waiters.run(claim, holds, waitUntilMs, this::runInTurn);
+    return admission.waiters.run(claim, holds, waitUntilMs, this::runInTurn);
   }
 
   private Reply runInTurn() throws InterruptedException {
-    isQuiet = engine.admission.begin();
+    isQuiet = admission.begin();
     try {
       while (true) {
         Reply granted = runWithNewId();
@@ -121,7 +135,7 @@ final class AcquireCall {
         }
       }
     } finally {
-      engine.admission.end();
+      admission.end();
     }
   }
 
@@ -131,12 +145,12 @@ final class AcquireCall {
     RANDOM.nextBytes(random);
     String requestId = HexFormat.of().formatHex(random);
     fields.put("request_id", requestId);
-    RetryLoop call = new RetryLoop(engine.cluster, deadlineMs);
+    RetryLoop call = new RetryLoop(context.cluster(), deadlineMs);
     Reply granted = null;
     boolean isLate = false;
     try {
       Reply reply = poll(call);
-      Job.logWarnings(claim.name(), reply.body());
+      Jobs.logWarnings(claim.name(), reply.body());
       if (!reply.isSuccess()) {
         throw refusal(reply);
       }
@@ -145,7 +159,7 @@ final class AcquireCall {
       return granted;
     } finally {
       if (isLate || hasPlace || call.mayHaveTakenEffect()) {
-        cancel(requestId, granted);
+        context.cancel().send(claim, requestId, granted);
       }
     }
   }
@@ -158,7 +172,7 @@ final class AcquireCall {
     Reply reply =
         isQuiet && Clock.nowMs() < waitUntilMs
             ? pollOnce(call)
-            : engine.admission.admit(call, () -> request(0));
+            : admission.admit(call, () -> request(0));
     while (true) {
       hasPlace = reply.is("held") && isContinued;
       if (reply.is("held") && (!hasPlace || Clock.nowMs() - begunMs >= POLL_MS_MAX / 2)) {
@@ -174,11 +188,11 @@ final class AcquireCall {
   private Reply pollOnce(RetryLoop call) throws InterruptedException {
     Reply reply =
         call.ask(() -> {
-          isBorrowing = call.isStarved() && engine.waiters.mayBorrow();
+          isBorrowing = call.isStarved() && admission.waiters.mayBorrow();
           return request(isBorrowing ? BRIEF_POLL_MS : POLL_MS_MAX);
         });
     if (isBorrowing) {
-      engine.waiters.endBorrowing();
+      admission.waiters.endBorrowing();
     }
     return reply;
   }
@@ -198,18 +212,6 @@ final class AcquireCall {
     Request.Rank inCrowd =
         waitMs > BRIEF_POLL_MS ? Request.Rank.WAITER_IN_CROWD : Request.Rank.ACQUIRE_IN_CROWD;
     return Request.acquire(body, isQuiet ? Request.Rank.USUAL : inCrowd, waitMs > 0 ? holds : "");
-  }
-
-  private void cancel(String requestId, @Nullable Reply granted) {
-    Map<String, Object> body = claim.target();
-    body.put("request_id", requestId);
-    // The program may exit right after this call, so give the cancel a moment.
-    long waitMs = 500 + 4 * engine.cluster.roundTripMs();
-    if (granted != null) {
-      body.put("except_fence", granted.body().number("fence"));
-      waitMs = Math.min(waitMs, (granted.deadlineMs() - Clock.nowMs()) / 8);
-    }
-    engine.chores.add(claim.name(), new Request("/v1/locks/cancel", body, json -> true), waitMs);
   }
 
   private LocksteadException refusal(Reply reply) {
@@ -250,12 +252,37 @@ final class AcquireCall {
       return;
     }
     hasCheckedSelfWait = true;
-    if (!claim.fitsBeside(engine.renewer.leasesOf(Thread.currentThread()))) {
+    if (!fitsBeside(context.leasesOf().apply(Thread.currentThread()))) {
       Log.warn(
           "the lock "
               + Text.quote(claim.name())
               + " is already held by this thread, which now waits for itself:"
               + " use reentrantLock, or give both calls the same owner and terms");
     }
+  }
+
+  /** Whether the cluster could grant the claim while these holds last. */
+  private boolean fitsBeside(List<RegistryLease> holds) {
+    return claim.isPool()
+        ? claim.names().stream().anyMatch(name -> fitsBeside(holds, name))
+        : claim.names().stream().allMatch(name -> fitsBeside(holds, name));
+  }
+
+  private boolean fitsBeside(List<RegistryLease> holds, String name) {
+    Claim.Terms asked = claim.terms();
+    long permits = asked.permits();
+    long limit = asked.limit();
+    Set<Long> counted = new HashSet<>();
+    for (RegistryLease hold : holds) {
+      Claim.Terms held = hold.claim.terms();
+      if (hold.grant.names().contains(name) && counted.add(hold.grant.fence())) {
+        if (!asked.owner().isEmpty() && asked.owner().equals(held.owner())) {
+          return asked.equals(held); // An owner has at most one hold of a lock.
+        }
+        permits += held.permits();
+        limit = Math.min(limit, held.limit());
+      }
+    }
+    return counted.isEmpty() || permits <= limit;
   }
 }

@@ -1,38 +1,21 @@
 package lockstead;
 
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.LongSupplier;
 import java.util.function.Supplier;
-import org.jspecify.annotations.Nullable;
 
-/**
- * The limit on acquires under way, so that a slow cluster gets no more work than a quick one. It
- * adapts like TCP's congestion window: see "Limit the load" in docs/writing-a-client.md.
- */
+/** The queues in which acquires and releases wait for a place within the {@link AdmissionLimit}. */
 final class Admission {
-  private static final int LIMIT_FIRST = 64;
-  private static final int LIMIT_MIN = 16;
-  private static final int LIMIT_MAX = 2_048;
   private static final int QUIET_ACQUIRES_MAX = 8;
 
-  /** How long a response may always take, beside three commits. */
-  private static final long SLOW_FROM_MS = 500;
+  final AdmissionWaiters waiters = new AdmissionWaiters();
 
-  /** Releases queue apart, with twice as many places, so that they keep up with the grants. */
-  final AdmissionSemaphore releases = new AdmissionSemaphore(2 * LIMIT_FIRST);
-
-  private final AdmissionSemaphore places = new AdmissionSemaphore(LIMIT_FIRST);
+  private final AdmissionLimit limit = new AdmissionLimit();
   private final AtomicInteger acquires = new AtomicInteger();
-  private final ReentrantLock adapting = new ReentrantLock();
   private final AdmissionStalls lag;
-  private double limit = LIMIT_FIRST;
-  private long quickestMs = -1; // before the first response
-  private long commitMs;
-  private long halvedAtMs;
 
   Admission(RetryNodes cluster) {
-    lag = new AdmissionStalls(cluster, places::hasQueue);
+    lag = new AdmissionStalls(cluster, limit.places::hasQueue);
   }
 
   /**
@@ -60,7 +43,7 @@ final class Admission {
           lag.start();
           return giveUpAtMs + lag.excusedMsSince(blockedAtArrivalMs);
         };
-    if (!places.take(queuesUntilMs)) {
+    if (!limit.places.take(queuesUntilMs)) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's acquires, so nothing was sent");
     }
@@ -73,8 +56,25 @@ final class Admission {
       lag.noteResponse();
       return reply;
     } finally {
-      adapt(begunMs, lag.blockedMs() - blockedBeforeMs, reply);
-      places.add(1);
+      limit.adapt(begunMs, lag.blockedMs() - blockedBeforeMs, reply);
+      limit.places.add(1);
+    }
+  }
+
+  /** Releases a token. An interrupt doesn't stop it. */
+  void release(Request release, RetryLoop call) {
+    if (!Threads.uninterruptibly(() -> limit.releases.take(call::deadlineMs))) {
+      throw new UnavailableException(
+          "the cluster can't keep up with this client's releases, so nothing was sent");
+    }
+    try {
+      Reply reply = Threads.uninterruptibly(() -> call.release(release));
+      if (!(reply.is("not_holder")
+          && call.mayHaveTakenEffect())) { // An earlier copy may have released it.
+        reply.orThrow();
+      }
+    } finally {
+      limit.releases.add(1);
     }
   }
 
@@ -87,34 +87,5 @@ final class Admission {
       }
       return copies.get();
     };
-  }
-
-  private void adapt(long begunMs, long blockedMs, @Nullable Reply reply) {
-    adapting.lock();
-    try {
-      long nowMs = Clock.nowMs();
-      long tookMs = nowMs - begunMs;
-      if (reply != null && (quickestMs < 0 || tookMs < quickestMs)) {
-        quickestMs = tookMs;
-      }
-      if (reply != null && reply.isSuccess()) {
-        commitMs =
-            Math.min(reply.body().number("ttl_ms") - reply.body().number("expires_in_ms"), 400);
-      }
-      int before = (int) limit;
-      long allowedMs = Math.max(SLOW_FROM_MS, quickestMs * 3 / 2) + 3 * commitMs;
-      if (tookMs > allowedMs) {
-        if (tookMs - blockedMs > allowedMs && begunMs >= halvedAtMs) {
-          limit = Math.max(limit / 2, LIMIT_MIN);
-          halvedAtMs = nowMs;
-        }
-      } else if (reply != null && (places.hasQueue() || limit < LIMIT_FIRST)) {
-        limit = Math.min(limit + 0.25, LIMIT_MAX);
-      }
-      places.add((int) limit - before);
-      releases.add(2 * ((int) limit - before));
-    } finally {
-      adapting.unlock();
-    }
   }
 }

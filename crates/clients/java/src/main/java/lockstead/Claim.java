@@ -1,7 +1,6 @@
 package lockstead;
 
 import java.util.HashMap;
-import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -105,30 +104,5 @@ record Claim(List<String> names, boolean isPool, LockOptions options) {
    */
   boolean isFilledBy(int callers) {
     return !options.has("owner") && terms().limit() <= callers / (isPool ? names.size() : 1);
-  }
-
-  /** Whether the cluster could grant this claim while these holds last. */
-  boolean fitsBeside(List<RegistryLease> holds) {
-    return isPool
-        ? names.stream().anyMatch(name -> fitsBeside(holds, name))
-        : names.stream().allMatch(name -> fitsBeside(holds, name));
-  }
-
-  private boolean fitsBeside(List<RegistryLease> holds, String name) {
-    Terms asked = terms();
-    long permits = asked.permits();
-    long limit = asked.limit();
-    Set<Long> counted = new HashSet<>();
-    for (RegistryLease hold : holds) {
-      Terms held = hold.claim.terms();
-      if (hold.grant.names().contains(name) && counted.add(hold.grant.fence())) {
-        if (!asked.owner().isEmpty() && asked.owner().equals(held.owner())) {
-          return asked.equals(held); // An owner has at most one hold of a lock.
-        }
-        permits += held.permits();
-        limit = Math.min(limit, held.limit());
-      }
-    }
-    return counted.isEmpty() || permits <= limit;
   }
 }

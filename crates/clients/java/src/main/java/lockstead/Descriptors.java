@@ -30,16 +30,16 @@ final class Descriptors {
     limit = found.find() && OPEN.canRead() ? Long.parseLong(found.group(1)) : 0;
   }
 
-  /** Whether the last count leaves none for a request of this rank. */
-  synchronized boolean areShortFor(Request.Rank rank) {
-    return left <= Math.min(rank.sparedDescriptors, limit / 4);
+  /** Whether the last count leaves none for a request that must leave {@code spared} free. */
+  synchronized boolean areShortFor(int spared) {
+    return left <= Math.min(spared, limit / 4);
   }
 
-  /** Counts a new connection if its rank allows one. {@link #noteSettled} must follow. */
-  synchronized boolean take(Request.Rank rank) {
-    if (limit > 0 && rank.isInCrowd()) {
+  /** Counts a new connection if {@code spared} stay free. {@link #noteSettled} must follow. */
+  synchronized boolean take(int spared) {
+    if (limit > 0 && spared > 0) {
       countIfDue();
-      if (areShortFor(rank)) {
+      if (areShortFor(spared)) {
         return false;
       }
     }

@@ -4,23 +4,14 @@ import static java.lang.System.Logger.Level.WARNING;
 
 import java.lang.invoke.MethodHandles;
 import java.lang.ref.WeakReference;
-import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.atomic.AtomicLong;
-import java.util.function.Function;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
-/** The parts of a client, and the steps that need several of them. */
+/** The life of a client's locks, from the acquire to the shutdown after the last guard's end. */
 final class GuardLifecycle {
-  /** The shortest TTL that a cluster grants. */
-  private static final long KEEP_MS_MIN = 100;
-
   private static final int NAMES_SHOWN_MAX = 10;
 
   /** How often a closed client checks whether its last lock has ended. */
@@ -28,12 +19,11 @@ final class GuardLifecycle {
 
   final RetryNodes cluster;
   final CleanupQueue chores;
-  final Renewer renewer;
   final Admission admission;
-  final AdmissionWaiters waiters = new AdmissionWaiters();
-  final Map<String, String> labels = Host.labels();
+  final GuardKeep keep;
 
-  private final AtomicLong allowedKeepMs = new AtomicLong(KEEP_MS_MIN);
+  private final Renewer renewer;
+  private final AcquireCall.Context context;
 
   /** The locks that were held at the client's close. They stay here after they have ended. */
   private final Set<RegistryLease> heldAtClose = ConcurrentHashMap.newKeySet();
@@ -58,6 +48,9 @@ final class GuardLifecycle {
     admission = new Admission(cluster);
     chores = new CleanupQueue(cluster);
     renewer = new Renewer(cluster);
+    keep = new GuardKeep(cluster);
+    var cancel = new CleanupCancel(cluster, chores);
+    context = new AcquireCall.Context(cluster, admission, cancel, renewer::leasesOf, Host.labels());
   }
 
   Grant acquire(Claim claim) throws InterruptedException {
@@ -65,7 +58,7 @@ final class GuardLifecycle {
     Registry.Flight flight = Registry.beginAcquire(claim);
     Grant grant = null;
     try {
-      AcquireCall acquisition = new AcquireCall(this, claim, flight);
+      AcquireCall acquisition = new AcquireCall(context, claim, flight);
       RegistryCallerHolds.noteBareAcquire();
       grant = new Grant(acquisition.run().body());
       return grant;
@@ -75,12 +68,12 @@ final class GuardLifecycle {
   }
 
   Guard lock(Claim asked, RegistryLease.Scope scope) throws InterruptedException {
-    Claim claim = checkKeep(asked);
+    Claim claim = keep.check(asked);
     Registry.Flight flight = Registry.beginAcquire(claim);
     Registry.Entry owner = flight.entry;
     RegistryLease lease = null;
     try {
-      Reply granted = new AcquireCall(this, claim, flight).run();
+      Reply granted = new AcquireCall(context, claim, flight).run();
       lease = new RegistryLease(claim, scope, new Grant(granted.body()), granted, cluster);
     } finally {
       owner.endAcquire(flight, lease == null ? null : lease.grant, lease);
@@ -119,110 +112,6 @@ final class GuardLifecycle {
 
   void finishEnd() {
     endsUnderWay.decrementAndGet();
-  }
-
-  /**
-   * A node checks the length of a renewal before its token, so a token that nobody has asks without
-   * a change. Returns the claim with the rest of its wait.
-   */
-  private Claim checkKeep(Claim claim) throws InterruptedException {
-    long keepMs = claim.options().keepMs();
-    if (keepMs <= allowedKeepMs.get()) {
-      return claim;
-    }
-    long waitUntilMs = Clock.nowMs() + claim.options().waitMs();
-    RetryLoop call = new RetryLoop(cluster, waitUntilMs + cluster.timeoutMs);
-    Reply reply = call.ask(Request.keep(claim.name(), "0".repeat(32), keepMs));
-    if (reply.is("invalid_ttl")) {
-      throw keepTooLong(keepMs, reply, "");
-    }
-    if (reply.is("not_holder")) { // The acquire meets any other refusal too, and reports it.
-      allowedKeepMs.accumulateAndGet(keepMs, Math::max);
-    }
-    Duration rest = Duration.ofMillis(Math.max(waitUntilMs - Clock.nowMs(), 0));
-    return Claim.of(claim.name(), claim.options().waitUpTo(rest));
-  }
-
-  /**
-   * Marks the work as done, and renews the lock one last time. It tries while the lock is valid.
-   */
-  void keep(RegistryLease lease, long restMs) {
-    RetryLoop call = RetryLoop.toEnd(cluster, lease.deadlineMs());
-    Function<Long, Reply> keepFor =
-        lengthMs ->
-            Threads.uninterruptibly(
-                () -> call.ask(Request.keep(lease.grant.name(), lease.grant.token(), lengthMs)));
-    Reply reply = keepFor.apply(Math.max(restMs, KEEP_MS_MIN));
-    if (reply.is("invalid_ttl")) { // The work is done, so the others must not start it right now.
-      Matcher range =
-          Pattern.compile("from \\d+ to (\\d{1,15})").matcher(reply.body().string("allowed"));
-      long longestMs = range.find() ? Long.parseLong(range.group(1)) : lease.ttlMs;
-      keepFor.apply(longestMs).orThrow();
-      throw keepTooLong(
-          restMs, reply, " The lock is kept for " + Text.length(longestMs) + " instead.");
-    }
-    reply.orThrow();
-  }
-
-  private static RefusedException keepTooLong(long keepMs, Reply reply, String consequence) {
-    return new RefusedException(
-        reply.code(),
-        "keep is "
-            + Text.length(keepMs)
-            + ", which is more than the longest ttl of this cluster."
-            + consequence
-            + " To allow more, start the nodes with a higher --ttl-max-ms.");
-  }
-
-  /** Releases a token. An interrupt doesn't stop it. */
-  void release(Request release, RetryLoop call) {
-    if (!Threads.uninterruptibly(() -> admission.releases.take(call::deadlineMs))) {
-      throw new UnavailableException(
-          "the cluster can't keep up with this client's releases, so nothing was sent");
-    }
-    try {
-      Reply reply = Threads.uninterruptibly(() -> call.release(release));
-      if (!(reply.is("not_holder")
-          && call.mayHaveTakenEffect())) { // An earlier copy may have released it.
-        reply.orThrow();
-      }
-    } finally {
-      admission.releases.add(1);
-    }
-  }
-
-  /** Releases a run of a job as done. It tries while the lock is valid. */
-  void recordSuccess(RegistryLease lease) {
-    Grant grant = lease.grant;
-    RetryLoop call = RetryLoop.toEnd(cluster, lease.deadlineMs());
-    try {
-      Request release = Request.release(grant.name(), grant.token(), "done");
-      Threads.uninterruptibly(() -> call.release(release)).orThrow();
-    } catch (LocksteadException e) {
-      // "Not the holder" proves nothing after a repeat. Only the job's record does.
-      if (!(call.mayHaveTakenEffect() && hasSucceeded(lease))) {
-        LostReason reason =
-            e instanceof NotHolderException lost ? lost.reason() : LostReason.EXPIRED;
-        throw new NotHolderException(
-            reason,
-            "the success of the job "
-                + Text.quote(grant.name())
-                + " was not confirmed, so it may run again: "
-                + e.getMessage());
-      }
-    }
-  }
-
-  private boolean hasSucceeded(RegistryLease lease) {
-    Grant grant = lease.grant;
-    RetryLoop call = RetryLoop.toEnd(cluster, Clock.nowMs() + cluster.timeoutMs);
-    try {
-      Reply record = Threads.uninterruptibly(() -> call.ask(Request.job(grant.name())));
-      return record.isSuccess()
-          && record.body().object("last_success").number("fence") == grant.fence();
-    } catch (UnavailableException e) {
-      return false;
-    }
   }
 
   void close() {

@@ -11,13 +11,6 @@ public final class Job {
     this.json = json;
   }
 
-  /** Shows a node's doubts about a schedule or a zone, each once. */
-  static void logWarnings(String name, Json response) {
-    for (String warning : response.list("warnings", String.class)) {
-      Log.warnOnce("the job " + Text.quote(name) + ": " + Text.plain(warning));
-    }
-  }
-
   /** The cron expression of its last start or declaration. */
   public String schedule() {
     return json.string("schedule");

@@ -1,15 +1,16 @@
 package lockstead;
 
+import static lockstead.TimeZones.comingYear;
+import static lockstead.TimeZones.minutesApart;
+import static lockstead.TimeZones.nameOf;
+
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.DateTimeException;
-import java.time.Duration;
-import java.time.Instant;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.util.Arrays;
-import java.util.Comparator;
 import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -25,26 +26,6 @@ final class JobsZone {
       Pattern.compile("(?:<[^>]*>|[A-Za-z]+)([+-]?)(\\d{1,2})(?::(\\d\\d))?");
 
   private JobsZone() {}
-
-  /** A bare offset, such as GMT+8, gets the name of a zone that has it all year: Etc/GMT-8. */
-  static String nameOf(ZoneId zone) {
-    if (!zone.getId().matches("Z|UT|(GMT|UTC?)?[+-].*")) {
-      return zone.getId();
-    }
-    ZoneId offset = zone.normalized();
-    if (offset.equals(ZoneOffset.UTC)) {
-      return "UTC";
-    }
-    return ZoneId.getAvailableZoneIds().stream()
-        .filter(name -> name.contains("/"))
-        .sorted(
-            Comparator.comparing((String name) -> !name.startsWith("Etc/"))
-                .thenComparing(name -> name))
-        .filter(
-            name -> comingYear().allMatch(day -> minutesApart(ZoneId.of(name), offset, day) == 0))
-        .findFirst()
-        .orElse(zone.getId());
-  }
 
   /**
    * The fields to add to a request for a job. The JVM's timers follow its own zone, so this warns
@@ -123,16 +104,6 @@ final class JobsZone {
     }
     int step = field.matches("[*0]/[1-9]\\d?") ? Integer.parseInt(field.substring(2)) : range;
     return range % step == 0 ? step : range;
-  }
-
-  private static Stream<Instant> comingYear() {
-    return Stream.iterate(Instant.now(), day -> day.plus(Duration.ofDays(1))).limit(366);
-  }
-
-  private static int minutesApart(ZoneId one, ZoneId other, Instant at) {
-    return (one.getRules().getOffset(at).getTotalSeconds()
-            - other.getRules().getOffset(at).getTotalSeconds())
-        / 60;
   }
 
   /**

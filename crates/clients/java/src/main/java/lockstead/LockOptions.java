@@ -136,7 +136,7 @@ public final class LockOptions {
    * <p>The client warns if the host's zone and the JVM's give the job different periods.
    */
   public LockOptions zone(ZoneId zone) {
-    return with("zone", JobsZone.nameOf(zone));
+    return with("zone", TimeZones.nameOf(zone));
   }
 
   /** The time that picks the period of the schedule. The default is the time of the call. */

@@ -35,7 +35,7 @@ final class RegistryLease {
   long renewAtMs;
   boolean isRenewing;
   boolean sendsTtl = true;
-  @Nullable WeakReference<Guard> guard;
+  @Nullable WeakReference<?> guard;
 
   /** Only its taker can release it. */
   final boolean endsWithTaker;

@@ -3,11 +3,12 @@ package lockstead;
 /**
  * The outcome of one request to one node.
  *
+ * @param url the node's
  * @param sentMs the time just before the request was sent
  * @param body the body of a success, the object {@code error} of a node's error, or else empty
  * @param message for people; empty for a success
  */
-record Reply(TransportEndpoint node, long sentMs, Kind kind, Json body, String message) {
+record Reply(String url, long sentMs, Kind kind, Json body, String message) {
   enum Kind {
     SUCCESS,
     /** The cluster's decision, which no other node would change. */
@@ -33,18 +34,18 @@ record Reply(TransportEndpoint node, long sentMs, Kind kind, Json body, String m
     UNKNOWN
   }
 
-  static Reply failure(TransportEndpoint node, long sentMs, Kind kind, String message) {
-    return new Reply(node, sentMs, kind, Json.EMPTY, message);
+  static Reply failure(String url, long sentMs, Kind kind, String message) {
+    return new Reply(url, sentMs, kind, Json.EMPTY, message);
   }
 
   /** A response with the header {@code lockstead-cluster}, or one answer of a batch. */
-  static Reply of(TransportEndpoint node, long sentMs, Request request, long status, Json body) {
+  static Reply of(String url, long sentMs, Request request, long status, Json body) {
     if (status == 200 && request.isWhole().test(body)) {
-      return new Reply(node, sentMs, Kind.SUCCESS, body, "");
+      return new Reply(url, sentMs, Kind.SUCCESS, body, "");
     }
     Json error = body.object("error");
     if (status < 400 || error.string("code").isEmpty()) {
-      return failure(node, sentMs, Kind.UNKNOWN, "HTTP " + status + " without the expected fields");
+      return failure(url, sentMs, Kind.UNKNOWN, "HTTP " + status + " without the expected fields");
     }
     Kind kind =
         switch (error.string("code")) {
@@ -53,7 +54,7 @@ record Reply(TransportEndpoint node, long sentMs, Kind kind, Json body, String m
           default -> status >= 500 ? Kind.UNKNOWN : Kind.REFUSAL;
         };
     return new Reply(
-        node, sentMs, kind, error, Text.plain(error.optional("message").orElse("HTTP " + status)));
+        url, sentMs, kind, error, Text.plain(error.optional("message").orElse("HTTP " + status)));
   }
 
   boolean isSuccess() {
@@ -105,6 +106,6 @@ record Reply(TransportEndpoint node, long sentMs, Kind kind, Json body, String m
   /** Without the body, which has secrets. */
   @Override
   public String toString() {
-    return node.url + ": " + message;
+    return url + ": " + message;
   }
 }

@@ -164,14 +164,16 @@ final class RetryLoop {
       if (hasTime && nowMs >= nextCopyAtMs) {
         nextCopyAtMs = sendCopy(copies, nowMs);
       }
-      Reply reply = nextReply(hasTime ? Math.min(nextCopyAtMs - nowMs, LOOK_MS) : LOOK_MS);
-      if (reply == null) {
+      TransportExchange exchange =
+          nextEnded(hasTime ? Math.min(nextCopyAtMs - nowMs, LOOK_MS) : LOOK_MS);
+      if (exchange == null) {
         continue;
       }
+      Reply reply = exchange.reply.join();
       if (reply.isDefinite()) {
         return reply;
       }
-      noteFailure(reply);
+      noteFailure(exchange.node(), reply);
       if (open.isEmpty() && isHopeless(Clock.nowMs() - begunMs)) {
         return giveUp();
       }
@@ -188,7 +190,7 @@ final class RetryLoop {
   /**
    * Waits for a copy that ends or is too late, and takes it out. Returns null if there is none yet.
    */
-  private @Nullable Reply nextReply(long sleepMsMax) throws InterruptedException {
+  private @Nullable TransportExchange nextEnded(long sleepMsMax) throws InterruptedException {
     long sleepMs = sleepMsMax;
     for (Copy copy : open) {
       sleepMs = Math.min(sleepMs, copy.exchange().sentMs + copy.limitMs() - Clock.nowMs());
@@ -197,7 +199,7 @@ final class RetryLoop {
     for (int i = 0; i < open.size(); i++) {
       Copy copy = open.get(i);
       if (copy.exchange().endAfter(copy.limitMs())) {
-        return open.remove(i).exchange().reply.join();
+        return open.remove(i).exchange();
       }
     }
     return null;
@@ -233,7 +235,7 @@ final class RetryLoop {
     return tries.computeIfAbsent(node, any -> new Tries());
   }
 
-  private void noteFailure(Reply reply) {
+  private void noteFailure(TransportEndpoint node, Reply reply) {
     Log.debug("trying again after " + reply);
     long nowMs = Clock.nowMs();
     mayHaveTakenEffect |= reply.mayHaveTakenEffect();
@@ -242,7 +244,7 @@ final class RetryLoop {
     if (nowMs - reply.sentMs() >= pollLateMs) {
       pollLateMs = Math.min(2 * pollLateMs, Transport.RESPONSE_MS_MAX);
     }
-    Tries tried = triesAt(reply.node());
+    Tries tried = triesAt(node);
     tried.lastFailure = reply;
     tried.nextAtMs = nowMs + ThreadLocalRandom.current().nextLong(tried.pauseMs / 2, tried.pauseMs);
     tried.pauseMs = Math.min(2 * tried.pauseMs, PAUSE_MS_MAX);

@@ -108,22 +108,22 @@ final class RetryNodes {
     String cluster = Objects.requireNonNullElse(id.get(), "");
     var route =
         new TransportExchange.Route(
-            node, cluster, this::noteHeaders, reply -> note(request, reply));
+            node, cluster, this::noteHeaders, reply -> note(node, request, reply));
     return transport.send(route, request, null);
   }
 
   /** Opens a stream at whichever cluster the node belongs to. */
-  TransportExchange stream(TransportEndpoint node, Request request, WatchStream stream) {
+  TransportExchange stream(
+      TransportEndpoint node, Request request, TransportMessages.Stream stream) {
     resolveNames();
     return transport.send(
         TransportExchange.Route.toAnyCluster(node, (cluster, leader) -> true), request, stream);
   }
 
-  private void note(Request request, Reply reply) {
+  private void note(TransportEndpoint node, Request request, Reply reply) {
     if (reply.kind() == Reply.Kind.STARVED) {
       return;
     }
-    TransportEndpoint node = reply.node();
     long nowMs = Clock.nowMs();
     node.isForeign = reply.is("wrong_cluster");
     if (reply.isDefinite()) {

@@ -37,7 +37,7 @@ final class Transport {
 
   /** With a {@code stream}, that gets the body of a 200, and the exchange lasts as long. */
   TransportExchange send(
-      TransportExchange.Route route, Request request, @Nullable WatchStream stream) {
+      TransportExchange.Route route, Request request, TransportMessages.@Nullable Stream stream) {
     TransportExchange exchange = new TransportExchange(this, route, request, stream);
     open.add(exchange);
     exchange.start();

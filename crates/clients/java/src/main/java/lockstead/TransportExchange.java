@@ -68,7 +68,10 @@ final class TransportExchange implements TransportConnections.Receiver {
   }
 
   TransportExchange(
-      Transport transport, Route route, Request request, @Nullable WatchStream stream) {
+      Transport transport,
+      Route route,
+      Request request,
+      TransportMessages.@Nullable Stream stream) {
     this.transport = transport;
     this.route = route;
     this.request = request;
@@ -124,10 +127,11 @@ final class TransportExchange implements TransportConnections.Receiver {
     List<InetAddress> addresses = node().host.addresses();
     if (addresses.isEmpty()) {
       fail(Reply.Kind.UNREACHABLE, "its host name is unknown");
-    } else if (!current.descriptors.take(request.rank())) {
+    } else if (!current.descriptors.take(request.rank().sparedDescriptors)) {
       fail(Reply.Kind.STARVED, "too many open files for another acquire: raise `ulimit -n`");
     } else {
-      hasSparedDescriptor = current.descriptors.areShortFor(Request.Rank.WAITER_IN_CROWD);
+      int spared = Request.Rank.WAITER_IN_CROWD.sparedDescriptors;
+      hasSparedDescriptor = current.descriptors.areShortFor(spared);
       try {
         connecting = current.open(node(), addresses.get(0), this);
       } catch (RuntimeException e) {
@@ -205,7 +209,7 @@ final class TransportExchange implements TransportConnections.Receiver {
   private Reply decode(TransportMessages.Response response) {
     int status = response.status();
     Json body = Objects.requireNonNullElse(response.body(), Json.EMPTY);
-    Reply decoded = Reply.of(node(), sentMs, request, status, body);
+    Reply decoded = Reply.of(node().url, sentMs, request, status, body);
     if (response.cluster().isEmpty() || response.body() == null) {
       // Some proxies drop the headers of errors. Only a node says these.
       boolean isOfNode =
@@ -218,7 +222,7 @@ final class TransportExchange implements TransportConnections.Receiver {
     }
     if (!route.listener().accept(response.cluster(), response.leader())) {
       return new Reply(
-          node(),
+          node().url,
           sentMs,
           Reply.Kind.LOCAL_REFUSAL,
           Json.of("code", "wrong_cluster"),
@@ -255,7 +259,7 @@ final class TransportExchange implements TransportConnections.Receiver {
   }
 
   private Reply failure(Reply.Kind kind, String message) {
-    return Reply.failure(node(), sentMs, kind, message);
+    return Reply.failure(node().url, sentMs, kind, message);
   }
 
   /** The first outcome counts. */

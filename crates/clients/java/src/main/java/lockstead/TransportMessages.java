@@ -34,7 +34,7 @@ final class TransportMessages implements AsyncClientExchangeHandler {
   private final String key;
   private final ByteArrayOutputStream body = new ByteArrayOutputStream(0);
   private ByteBuffer unsent = ByteBuffer.allocate(0);
-  private @Nullable WatchStream stream;
+  private @Nullable Stream stream;
   private volatile @Nullable HttpResponse head;
   private volatile boolean isSent;
 
@@ -44,7 +44,16 @@ final class TransportMessages implements AsyncClientExchangeHandler {
    */
   record Response(int status, String cluster, String leader, @Nullable Json body) {}
 
-  TransportMessages(TransportExchange exchange, String key, @Nullable WatchStream stream) {
+  /**
+   * The reader of a body that has no end. Its first bytes may be none, and show that it is open.
+   */
+  interface Stream {
+    void add(ByteBuffer bytes);
+
+    void resumeOnceRead(CapacityChannel paused);
+  }
+
+  TransportMessages(TransportExchange exchange, String key, @Nullable Stream stream) {
     this.exchange = exchange;
     this.key = key;
     this.stream = stream;

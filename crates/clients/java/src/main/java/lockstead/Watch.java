@@ -71,7 +71,7 @@ public final class Watch implements AutoCloseable {
         current.close();
         stream = null;
         if (closed.getCount() > 0 && !cluster.isClosed()) {
-          noteFailure(ended.reply, giveUpAtMs);
+          noteFailure(current.node, ended.reply, giveUpAtMs);
         }
       }
     }
@@ -116,15 +116,14 @@ public final class Watch implements AutoCloseable {
     Event.ofNode(block.kind(), lastId, block.data()).ifPresent(ready::add);
   }
 
-  private void noteFailure(Reply reply, long giveUpAtMs) {
+  private void noteFailure(TransportEndpoint node, Reply reply, long giveUpAtMs) {
     if (reply.kind() == Reply.Kind.REFUSAL) {
       throw reply.exception();
     }
     // An endpoint has failed for good only when it is tried again: the first failure may just be
     // the end of a stream.
     boolean isRoundOver =
-        failures.put(reply.node(), reply) != null
-            && failures.keySet().containsAll(cluster.endpoints());
+        failures.put(node, reply) != null && failures.keySet().containsAll(cluster.endpoints());
     boolean isLate = !hasOpened && Clock.nowMs() >= giveUpAtMs;
     if (!isRoundOver && !isLate) {
       return;

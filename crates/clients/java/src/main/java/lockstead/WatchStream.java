@@ -19,14 +19,14 @@ import org.jspecify.annotations.Nullable;
  * One connection of a watch, read as server-sent events. It reads only a little ahead of its
  * caller.
  */
-final class WatchStream {
+final class WatchStream implements TransportMessages.Stream {
   /** A node sends a sign of life every 5 s. */
   private static final long SILENCE_MS_MAX = 15_000;
 
   private static final int READ_AHEAD_BYTES = 64 << 10;
   private static final Set<String> FIELDS = Set.of("event", "id", "data");
 
-  private final TransportEndpoint node;
+  final TransportEndpoint node;
   private final long openMsMax;
 
   /** Bytes, a channel whenever the connection pauses, and a reply at the end. */
@@ -66,12 +66,13 @@ final class WatchStream {
     return stream;
   }
 
-  /** The first bytes, which may be none, show that the stream is open. */
-  void add(ByteBuffer bytes) {
+  @Override
+  public void add(ByteBuffer bytes) {
     inbox.add(bytes);
   }
 
-  void resumeOnceRead(CapacityChannel paused) {
+  @Override
+  public void resumeOnceRead(CapacityChannel paused) {
     inbox.add(paused);
   }
 
@@ -145,7 +146,7 @@ final class WatchStream {
   }
 
   private Reply failure(String message) {
-    return Reply.failure(node, 0, Reply.Kind.UNKNOWN, message);
+    return Reply.failure(node.url, 0, Reply.Kind.UNKNOWN, message);
   }
 
   /** Any thread may call it. */
