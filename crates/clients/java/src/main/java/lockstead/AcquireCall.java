@@ -38,13 +38,13 @@ final class AcquireCall {
   private final Context context;
   private final Admission admission;
   private final Claim claim;
-  private final Registry.Flight flight;
+  private final Registry.Acquire pending;
   private final Map<String, Object> fields;
   private final String holds;
   private final long begunMs = Clock.nowMs();
   private final long deadlineMs;
 
-  /** No request waits until the caller has joined the line of its lock. */
+  /** No request waits until the caller has joined its group in {@link AdmissionWaiters}. */
   private long waitUntilMs = begunMs;
 
   private boolean isQuiet;
@@ -64,11 +64,11 @@ final class AcquireCall {
       Map<String, String> labels) {}
 
   /** A nested acquire sends no labels, because they would replace those of the outer one. */
-  AcquireCall(Context context, Claim claim, Registry.Flight flight) {
+  AcquireCall(Context context, Claim claim, Registry.Acquire pending) {
     this.context = context;
     admission = context.admission();
     this.claim = claim;
-    this.flight = flight;
+    this.pending = pending;
     LockOptions options = claim.options();
     deadlineMs = begunMs + options.waitMs() + context.cluster().timeoutMs;
     holds = options.waitMs() > 0 ? RegistryCallerHolds.ofThisThread() : "";
@@ -85,7 +85,7 @@ final class AcquireCall {
       fields.putAll(JobsZone.defaultFor(claim.name(), options));
       fields.putIfAbsent("at", Instant.now().toString());
     }
-    if (!flight.entry.isHeld()) {
+    if (!pending.entry.isHeld()) {
       Map<String, String> labels = new HashMap<>(context.labels());
       labels.putAll(options.labels());
       labels.replaceAll((name, value) -> shorten(value));
@@ -125,10 +125,10 @@ final class AcquireCall {
         Reply granted = runWithNewId();
         if (granted != null) {
           String token = granted.body().string("token");
-          if (!claim.options().has("owner") || !flight.isRevoked(token)) {
+          if (!claim.options().has("owner") || !pending.isRevoked(token)) {
             return granted;
           }
-          flight.awaitRelease(token, deadlineMs);
+          pending.awaitRelease(token, deadlineMs);
         } else if (Clock.nowMs() >= deadlineMs) {
           throw new UnavailableException(
               "each grant arrived after its time was over: raise the ttl");
@@ -145,11 +145,11 @@ final class AcquireCall {
     RANDOM.nextBytes(random);
     String requestId = HexFormat.of().formatHex(random);
     fields.put("request_id", requestId);
-    RetryLoop call = new RetryLoop(context.cluster(), deadlineMs);
+    RetryLoop loop = new RetryLoop(context.cluster(), deadlineMs);
     Reply granted = null;
     boolean isLate = false;
     try {
-      Reply reply = poll(call);
+      Reply reply = poll(loop);
       Jobs.logWarnings(claim.name(), reply.body());
       if (!reply.isSuccess()) {
         throw refusal(reply);
@@ -158,7 +158,7 @@ final class AcquireCall {
       granted = isLate ? null : reply;
       return granted;
     } finally {
-      if (isLate || hasPlace || call.mayHaveTakenEffect()) {
+      if (isLate || hasPlace || loop.mayHaveTakenEffect()) {
         context.cancel().send(claim, requestId, granted);
       }
     }
@@ -167,12 +167,12 @@ final class AcquireCall {
   /**
    * Asks until the lock is granted, the wait is over, or the cluster refuses for another reason.
    */
-  private Reply poll(RetryLoop call) throws InterruptedException {
+  private Reply poll(RetryLoop loop) throws InterruptedException {
     // A busy client first tries without a wait, so that a free lock needs no connection of its own.
     Reply reply =
         isQuiet && Clock.nowMs() < waitUntilMs
-            ? pollOnce(call)
-            : admission.admit(call, () -> request(0));
+            ? pollOnce(loop)
+            : admission.admit(loop, () -> request(0));
     while (true) {
       hasPlace = reply.is("held") && isContinued;
       if (reply.is("held") && (!hasPlace || Clock.nowMs() - begunMs >= POLL_MS_MAX / 2)) {
@@ -181,14 +181,14 @@ final class AcquireCall {
       if (!hasPlace) {
         return reply;
       }
-      reply = pollOnce(call);
+      reply = pollOnce(loop);
     }
   }
 
-  private Reply pollOnce(RetryLoop call) throws InterruptedException {
+  private Reply pollOnce(RetryLoop loop) throws InterruptedException {
     Reply reply =
-        call.ask(() -> {
-          isBorrowing = call.isStarved() && admission.waiters.mayBorrow();
+        loop.ask(() -> {
+          isBorrowing = loop.isStarved() && admission.waiters.mayBorrow();
           return request(isBorrowing ? BRIEF_POLL_MS : POLL_MS_MAX);
         });
     if (isBorrowing) {

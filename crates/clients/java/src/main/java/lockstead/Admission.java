@@ -12,10 +12,10 @@ final class Admission {
 
   private final AdmissionLimit limit = new AdmissionLimit();
   private final AtomicInteger acquires = new AtomicInteger();
-  private final AdmissionStalls lag;
+  private final AdmissionStalls stalls;
 
   Admission(RetryNodes cluster) {
-    lag = new AdmissionStalls(cluster, limit.places::hasQueue);
+    stalls = new AdmissionStalls(cluster, limit.places::hasQueue);
   }
 
   /**
@@ -34,43 +34,43 @@ final class Admission {
    * Asks while it has a place. Callers queue for one in order, until shortly before their deadline.
    * Their time doesn't run while the program is blocked, except in an outage.
    */
-  Reply admit(RetryLoop call, Supplier<Request> copies) throws InterruptedException {
-    long leftMs = call.deadlineMs() - Clock.nowMs();
-    long giveUpAtMs = call.deadlineMs() - Math.min(1_000, leftMs / 2);
-    long blockedAtArrivalMs = lag.blockedMs();
+  Reply admit(RetryLoop loop, Supplier<Request> copies) throws InterruptedException {
+    long leftMs = loop.deadlineMs() - Clock.nowMs();
+    long giveUpAtMs = loop.deadlineMs() - Math.min(1_000, leftMs / 2);
+    long blockedAtArrivalMs = stalls.blockedMs();
     LongSupplier queuesUntilMs =
         () -> {
-          lag.start();
-          return giveUpAtMs + lag.excusedMsSince(blockedAtArrivalMs);
+          stalls.start();
+          return giveUpAtMs + stalls.excusedMsSince(blockedAtArrivalMs);
         };
     if (!limit.places.take(queuesUntilMs)) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's acquires, so nothing was sent");
     }
     long begunMs = Clock.nowMs();
-    long blockedBeforeMs = lag.blockedMs();
-    call.extend(lag.excusedMsSince(blockedAtArrivalMs));
+    long blockedBeforeMs = stalls.blockedMs();
+    loop.extend(stalls.excusedMsSince(blockedAtArrivalMs));
     Reply reply = null;
     try {
-      reply = call.ask(notingRepeats(copies));
-      lag.noteResponse();
+      reply = loop.ask(notingRepeats(copies));
+      stalls.noteResponse();
       return reply;
     } finally {
-      limit.adapt(begunMs, lag.blockedMs() - blockedBeforeMs, reply);
+      limit.adapt(begunMs, stalls.blockedMs() - blockedBeforeMs, reply);
       limit.places.add(1);
     }
   }
 
   /** Releases a token. An interrupt doesn't stop it. */
-  void release(Request release, RetryLoop call) {
-    if (!Threads.uninterruptibly(() -> limit.releases.take(call::deadlineMs))) {
+  void release(Request release, RetryLoop loop) {
+    if (!Threads.uninterruptibly(() -> limit.releases.take(loop::deadlineMs))) {
       throw new UnavailableException(
           "the cluster can't keep up with this client's releases, so nothing was sent");
     }
     try {
-      Reply reply = Threads.uninterruptibly(() -> call.release(release));
+      Reply reply = Threads.uninterruptibly(() -> loop.release(release));
       if (!(reply.is("not_holder")
-          && call.mayHaveTakenEffect())) { // An earlier copy may have released it.
+          && loop.mayHaveTakenEffect())) { // An earlier copy may have released it.
         reply.orThrow();
       }
     } finally {
@@ -78,12 +78,12 @@ final class Admission {
     }
   }
 
-  /** A call makes a further copy only if the earlier ones have failed or are slow. */
+  /** The retry loop makes a further copy only if the earlier ones have failed or are slow. */
   private Supplier<Request> notingRepeats(Supplier<Request> copies) {
     AtomicInteger made = new AtomicInteger();
     return () -> {
       if (made.incrementAndGet() > 1) {
-        lag.noteTrouble();
+        stalls.noteTrouble();
       }
       return copies.get();
     };

@@ -17,19 +17,19 @@ final class AdmissionWaiters {
   private static final int EXTRAS_MAX = 128;
   private static final long BORROW_MS_MAX = 1_000;
 
-  private final Map<List<?>, Line> lines = new ConcurrentHashMap<>();
+  private final Map<List<?>, Group> groups = new ConcurrentHashMap<>();
   private long borrowedUntilMs;
 
   /**
-   * The callers that have passed a full line: one for each list of holds. In the queue they would
-   * hide a deadlock from the leader.
+   * The callers that have skipped the queue of a full group: one for each list of holds. In the
+   * queue they would hide a deadlock from the leader.
    */
   private final Set<List<?>> extras = new HashSet<>();
 
-  private record Line(AdmissionSemaphore turns, int callers) {
+  private record Group(AdmissionSemaphore turns, int callers) {
     /** Null once the last caller has left. */
-    @Nullable Line plus(int more) {
-      return callers + more == 0 ? null : new Line(turns, callers + more);
+    @Nullable Group plus(int more) {
+      return callers + more == 0 ? null : new Group(turns, callers + more);
     }
   }
 
@@ -51,12 +51,12 @@ final class AdmissionWaiters {
   }
 
   /**
-   * Whether the line is full, but its callers can't fill the lock. Only a node can then say that
-   * the lock is full.
+   * Whether the group of this claim is full, but its callers can't fill the lock. Only a node can
+   * then say that the lock is full.
    */
   boolean mayHaveRoom(Claim claim) {
-    Line line = claim.isFilledBy(AT_NODES_MAX) ? null : lines.get(keyOf(claim));
-    return line != null && line.callers() >= AT_NODES_MAX;
+    Group group = claim.isFilledBy(AT_NODES_MAX) ? null : groups.get(keyOf(claim));
+    return group != null && group.callers() >= AT_NODES_MAX;
   }
 
   /**
@@ -66,12 +66,12 @@ final class AdmissionWaiters {
   Reply run(Claim claim, String holds, long waitUntilMs, Threads.Blocking<Reply> acquire)
       throws InterruptedException {
     List<?> key = keyOf(claim);
-    Line line =
-        lines.compute(
+    Group group =
+        groups.compute(
             key,
             (any, old) ->
-                old == null ? new Line(new AdmissionSemaphore(AT_NODES_MAX), 1) : old.plus(1));
-    AdmissionSemaphore turns = Objects.requireNonNull(line).turns();
+                old == null ? new Group(new AdmissionSemaphore(AT_NODES_MAX), 1) : old.plus(1));
+    AdmissionSemaphore turns = Objects.requireNonNull(group).turns();
     boolean hasTurn = false;
     boolean isExtra = false;
     try {
@@ -87,7 +87,7 @@ final class AdmissionWaiters {
       } else if (isExtra) {
         removeExtra(key, holds);
       }
-      lines.computeIfPresent(key, (any, old) -> old.plus(-1));
+      groups.computeIfPresent(key, (any, old) -> old.plus(-1));
     }
   }
 

@@ -11,9 +11,9 @@ import org.jspecify.annotations.Nullable;
  * The threads of one client that have taken a {@link FencedLock}.
  *
  * <ol>
- *   <li>At most one holding of a lock keeps other threads out. It does so even after a loss, until
- *       its thread has unlocked or ended, or has known of the loss for two seconds.
- *   <li>A holding stays its thread's until the last unlock, so that an unlock never meets that of
+ *   <li>At most one hold of a lock keeps other threads out. It does so even after a loss, until its
+ *       thread has unlocked or ended, or has known of the loss for two seconds.
+ *   <li>A hold stays its thread's until the last unlock, so that an unlock never meets that of
  *       another thread.
  * </ol>
  */
@@ -26,15 +26,15 @@ final class ApiThreadHolds {
   /** The longest sleep, so that a waiter soon sees a closed client or a thread that has ended. */
   private static final long LOOK_MS = 250;
 
-  private final Map<String, Holding> excluding = new ConcurrentHashMap<>();
+  private final Map<String, ThreadHold> excluding = new ConcurrentHashMap<>();
 
-  /** Each thread's latest holding of each lock. */
-  private final Map<Map.Entry<Thread, String>, Holding> latest = new ConcurrentHashMap<>();
+  /** Each thread's latest hold of each lock. */
+  private final Map<Map.Entry<Thread, String>, ThreadHold> latest = new ConcurrentHashMap<>();
 
   private volatile long forgetAtMs;
 
   /** A thread's hold, from its first entry to its last unlock. */
-  static final class Holding {
+  static final class ThreadHold {
     final Guard guard;
     long entries = 1;
 
@@ -42,12 +42,12 @@ final class ApiThreadHolds {
     private final String name;
 
     /** A lost one that the thread had not unlocked when it locked afresh. */
-    private final @Nullable Holding outer;
+    private final @Nullable ThreadHold outer;
 
     private final CountDownLatch ended = new CountDownLatch(1);
     private volatile long excludesUntilMs = Long.MAX_VALUE;
 
-    private Holding(String name, Guard guard, @Nullable Holding outer) {
+    private ThreadHold(String name, Guard guard, @Nullable ThreadHold outer) {
       this.name = name;
       this.guard = guard;
       this.outer = outer;
@@ -69,7 +69,7 @@ final class ApiThreadHolds {
     return Map.entry(Thread.currentThread(), name);
   }
 
-  @Nullable Holding ofThisThread(String name) {
+  @Nullable ThreadHold ofThisThread(String name) {
     return latest.get(keyOf(name));
   }
 
@@ -77,49 +77,48 @@ final class ApiThreadHolds {
    * Gives this thread the lock. Returns false if a thread that has lost it still keeps others out.
    */
   boolean begin(String name, Guard guard) {
-    Holding holding = new Holding(name, guard, ofThisThread(name));
-    for (Holding other; (other = excluding.putIfAbsent(name, holding)) != null; ) {
+    ThreadHold hold = new ThreadHold(name, guard, ofThisThread(name));
+    for (ThreadHold other; (other = excluding.putIfAbsent(name, hold)) != null; ) {
       if (other.excludesThisThread()) {
         return false;
       }
       excluding.remove(name, other);
       forgetEndedThreads();
     }
-    latest.put(keyOf(name), holding);
+    latest.put(keyOf(name), hold);
     return true;
   }
 
   /** Takes in that its thread was told of the loss. */
-  void noteKnownLost(Holding holding) {
-    if (!holding.isKnownLost()) {
-      holding.excludesUntilMs = Clock.nowMs() + STOP_MS;
+  void noteKnownLost(ThreadHold hold) {
+    if (!hold.isKnownLost()) {
+      hold.excludesUntilMs = Clock.nowMs() + STOP_MS;
       forgetEndedThreads();
     }
   }
 
   /**
-   * It looks at all holdings, and an outage may cost thousands at once. So it runs only now and
-   * then.
+   * It looks at all holds, and an outage may cost thousands at once. So it runs only now and then.
    */
   private void forgetEndedThreads() {
     if (Clock.nowMs() >= forgetAtMs) {
       forgetAtMs = Clock.nowMs() + STOP_MS;
-      latest.values().removeIf(holding -> !holding.thread.isAlive());
-      excluding.values().removeIf(holding -> !holding.thread.isAlive());
+      latest.values().removeIf(hold -> !hold.thread.isAlive());
+      excluding.values().removeIf(hold -> !hold.thread.isAlive());
     }
   }
 
-  void end(Holding holding) {
-    latest.compute(keyOf(holding.name), (key, ended) -> holding.outer);
-    excluding.remove(holding.name, holding);
-    holding.ended.countDown();
+  void end(ThreadHold hold) {
+    latest.compute(keyOf(hold.name), (key, ended) -> hold.outer);
+    excluding.remove(hold.name, hold);
+    hold.ended.countDown();
   }
 
   /**
    * Waits until the thread that has lost the lock lets others in. Returns whether it has in time.
    */
   boolean awaitEnd(String name, long waitUntilMs, RetryNodes cluster) throws InterruptedException {
-    Holding other = excluding.get(name);
+    ThreadHold other = excluding.get(name);
     while (other != null && other.excludesThisThread()) {
       cluster.checkOpen();
       long nowMs = Clock.nowMs();

@@ -20,7 +20,7 @@ final class CleanupQueue {
 
   CleanupQueue(RetryNodes cluster) {
     this.cluster = cluster;
-    pool = cluster.threads.pool("chores", UNDER_WAY_MAX, QUEUE_LENGTH_MAX);
+    pool = cluster.threads.pool("cleanup", UNDER_WAY_MAX, QUEUE_LENGTH_MAX);
   }
 
   /** Queues a request for this lock, and waits for its response for at most {@code waitMs}. */

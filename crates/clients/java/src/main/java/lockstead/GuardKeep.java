@@ -28,8 +28,8 @@ final class GuardKeep {
       return claim;
     }
     long waitUntilMs = Clock.nowMs() + claim.options().waitMs();
-    RetryLoop call = new RetryLoop(cluster, waitUntilMs + cluster.timeoutMs);
-    Reply reply = call.ask(Request.keep(claim.name(), "0".repeat(32), keepMs));
+    RetryLoop loop = new RetryLoop(cluster, waitUntilMs + cluster.timeoutMs);
+    Reply reply = loop.ask(Request.keep(claim.name(), "0".repeat(32), keepMs));
     if (reply.is("invalid_ttl")) {
       throw keepTooLong(keepMs, reply, "");
     }
@@ -44,11 +44,11 @@ final class GuardKeep {
    * Marks the work as done, and renews the lock one last time. It tries while the lock is valid.
    */
   void send(RegistryLease lease, long restMs) {
-    RetryLoop call = RetryLoop.toEnd(cluster, lease.deadlineMs());
+    RetryLoop loop = RetryLoop.toEnd(cluster, lease.deadlineMs());
     Function<Long, Reply> keepFor =
         lengthMs ->
             Threads.uninterruptibly(
-                () -> call.ask(Request.keep(lease.grant.name(), lease.grant.token(), lengthMs)));
+                () -> loop.ask(Request.keep(lease.grant.name(), lease.grant.token(), lengthMs)));
     Reply reply = keepFor.apply(Math.max(restMs, KEEP_MS_MIN));
     if (reply.is("invalid_ttl")) { // The work is done, so the others must not start it right now.
       Matcher range =

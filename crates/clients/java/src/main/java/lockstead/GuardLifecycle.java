@@ -18,7 +18,7 @@ final class GuardLifecycle {
   private static final long LOOK_MS = 100;
 
   final RetryNodes cluster;
-  final CleanupQueue chores;
+  final CleanupQueue cleanup;
   final Admission admission;
   final GuardKeep keep;
 
@@ -46,37 +46,37 @@ final class GuardLifecycle {
   GuardLifecycle(RetryNodes cluster) {
     this.cluster = cluster;
     admission = new Admission(cluster);
-    chores = new CleanupQueue(cluster);
+    cleanup = new CleanupQueue(cluster);
     renewer = new Renewer(cluster);
     keep = new GuardKeep(cluster);
-    var cancel = new CleanupCancel(cluster, chores);
+    var cancel = new CleanupCancel(cluster, cleanup);
     context = new AcquireCall.Context(cluster, admission, cancel, renewer::leasesOf, Host.labels());
   }
 
   Grant acquire(Claim claim) throws InterruptedException {
     Claim.require(claim.options().keepMs() == 0, "keep needs a guard: use lock");
-    Registry.Flight flight = Registry.beginAcquire(claim);
+    Registry.Acquire pending = Registry.beginAcquire(claim);
     Grant grant = null;
     try {
-      AcquireCall acquisition = new AcquireCall(context, claim, flight);
+      AcquireCall call = new AcquireCall(context, claim, pending);
       RegistryCallerHolds.noteBareAcquire();
-      grant = new Grant(acquisition.run().body());
+      grant = new Grant(call.run().body());
       return grant;
     } finally {
-      flight.entry.endAcquire(flight, grant, null);
+      pending.entry.endAcquire(pending, grant, null);
     }
   }
 
   Guard lock(Claim asked, RegistryLease.Scope scope) throws InterruptedException {
     Claim claim = keep.check(asked);
-    Registry.Flight flight = Registry.beginAcquire(claim);
-    Registry.Entry owner = flight.entry;
+    Registry.Acquire pending = Registry.beginAcquire(claim);
+    Registry.Entry owner = pending.entry;
     RegistryLease lease = null;
     try {
-      Reply granted = new AcquireCall(context, claim, flight).run();
+      Reply granted = new AcquireCall(context, claim, pending).run();
       lease = new RegistryLease(claim, scope, new Grant(granted.body()), granted, cluster);
     } finally {
-      owner.endAcquire(flight, lease == null ? null : lease.grant, lease);
+      owner.endAcquire(pending, lease == null ? null : lease.grant, lease);
     }
     Guard guard = new Guard(this, lease, owner);
     lease.guard = new WeakReference<>(guard);

@@ -14,13 +14,13 @@ final class Jobs {
   /** Releases a run of a job as done. It tries while the lock is valid. */
   static void recordSuccess(RetryNodes cluster, RegistryLease lease) {
     Grant grant = lease.grant;
-    RetryLoop call = RetryLoop.toEnd(cluster, lease.deadlineMs());
+    RetryLoop loop = RetryLoop.toEnd(cluster, lease.deadlineMs());
     try {
       Request release = Request.release(grant.name(), grant.token(), "done");
-      Threads.uninterruptibly(() -> call.release(release)).orThrow();
+      Threads.uninterruptibly(() -> loop.release(release)).orThrow();
     } catch (LocksteadException e) {
       // "Not the holder" proves nothing after a repeat. Only the job's record does.
-      if (!(call.mayHaveTakenEffect() && hasSucceeded(cluster, lease))) {
+      if (!(loop.mayHaveTakenEffect() && hasSucceeded(cluster, lease))) {
         LostReason reason =
             e instanceof NotHolderException lost ? lost.reason() : LostReason.EXPIRED;
         throw new NotHolderException(
@@ -35,9 +35,9 @@ final class Jobs {
 
   private static boolean hasSucceeded(RetryNodes cluster, RegistryLease lease) {
     Grant grant = lease.grant;
-    RetryLoop call = RetryLoop.toEnd(cluster, Clock.nowMs() + cluster.timeoutMs);
+    RetryLoop loop = RetryLoop.toEnd(cluster, Clock.nowMs() + cluster.timeoutMs);
     try {
-      Reply record = Threads.uninterruptibly(() -> call.ask(Request.job(grant.name())));
+      Reply record = Threads.uninterruptibly(() -> loop.ask(Request.job(grant.name())));
       return record.isSuccess()
           && record.body().object("last_success").number("fence") == grant.fence();
     } catch (UnavailableException e) {

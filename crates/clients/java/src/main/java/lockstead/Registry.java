@@ -38,7 +38,7 @@ final class Registry {
    * Counts an acquire as in flight until {@link Entry#endAcquire}. A claim without an owner shares
    * its entry with nobody.
    */
-  static Flight beginAcquire(Claim claim) throws InterruptedException {
+  static Acquire beginAcquire(Claim claim) throws InterruptedException {
     Claim.Terms terms = claim.terms();
     LOCK.lock();
     try {
@@ -52,9 +52,9 @@ final class Registry {
       if (!terms.owner().isEmpty()) {
         ENTRIES.put(terms, entry);
       }
-      Flight flight = new Flight(entry);
-      entry.acquires.add(flight);
-      return flight;
+      Acquire pending = new Acquire(entry);
+      entry.acquires.add(pending);
+      return pending;
     } finally {
       LOCK.unlock();
     }
@@ -73,7 +73,7 @@ final class Registry {
       try {
         REVOKING.remove(token);
         for (Entry entry : ENTRIES.values()) {
-          entry.acquires.forEach(flight -> flight.revoked.add(token));
+          entry.acquires.forEach(pending -> pending.revoked.add(token));
         }
         RELEASED.signalAll();
       } finally {
@@ -96,13 +96,13 @@ final class Registry {
   }
 
   /** One acquire in flight. */
-  static final class Flight {
+  static final class Acquire {
     final Entry entry;
 
     /** Bare tokens whose release has ended since this acquire began to ask. */
     private final Set<String> revoked = new HashSet<>();
 
-    private Flight(Entry entry) {
+    private Acquire(Entry entry) {
       this.entry = entry;
     }
 
@@ -132,7 +132,7 @@ final class Registry {
   static final class Entry {
     private final Claim.Terms terms;
     private final List<RegistryLease> leases = new ArrayList<>();
-    private final List<Flight> acquires = new ArrayList<>();
+    private final List<Acquire> acquires = new ArrayList<>();
     private final Set<String> kept = new HashSet<>();
 
     /** Releases that wait for the acquires in flight, by token. */
@@ -149,19 +149,19 @@ final class Registry {
     }
 
     /** {@code grant} is null if the acquire has failed, and {@code lease} also for a bare token. */
-    void endAcquire(Flight flight, @Nullable Grant grant, @Nullable RegistryLease lease) {
+    void endAcquire(Acquire pending, @Nullable Grant grant, @Nullable RegistryLease lease) {
       List<Runnable> due = new ArrayList<>();
       boolean isRevoked;
       LOCK.lock();
       try {
-        isRevoked = grant != null && flight.isRevoked(grant.token());
+        isRevoked = grant != null && pending.isRevoked(grant.token());
         if (grant != null) {
           putOff.remove(grant.token());
         }
         if (lease != null) {
           leases.add(lease);
         }
-        acquires.remove(flight);
+        acquires.remove(pending);
         if (acquires.isEmpty()) {
           due.addAll(putOff.values());
           releases += due.size();

@@ -18,12 +18,12 @@ import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Retries and failover: asks node after node until one gives a definite response. It runs in the
- * caller's thread.
+ * The retry loop of one request: it asks node after node until one gives a definite response. It
+ * runs in the caller's thread. Only {@link Renewer} and {@link Watch} retry without it.
  *
  * <ol>
- *   <li>A request that waits at a node has one copy at a time. Any other gets a further copy after
- *       a second of silence, and the first definite response wins.
+ *   <li>A request that waits at a node has one copy at a time. Any other is hedged: it gets a
+ *       further copy after a second of silence, and the first definite response wins.
  *   <li>No copy starts after the deadline, but those that are open are heard out.
  *   <li>No copy is open when {@link #ask} ends.
  * </ol>
@@ -37,7 +37,7 @@ final class RetryLoop {
   private static final long LOOK_MS = 250;
 
   private final RetryNodes cluster;
-  private final Map<TransportEndpoint, Tries> tries = new HashMap<>();
+  private final Map<TransportEndpoint, Backoff> backoffs = new HashMap<>();
   private final List<Copy> open = new ArrayList<>();
   private final Semaphore ended = new Semaphore(0);
   private long deadlineMs;
@@ -56,8 +56,8 @@ final class RetryLoop {
     }
   }
 
-  /** This call's tries at one node. */
-  private static final class Tries {
+  /** The pause before the next try at one node. */
+  private static final class Backoff {
     long nextAtMs;
     long pauseMs = PAUSE_MS_MIN;
     @Nullable Reply lastFailure;
@@ -69,16 +69,16 @@ final class RetryLoop {
     pollLateMs = Math.max(SILENCE_MS, 3 * cluster.roundTripMs());
   }
 
-  /** A call with the client's timeout. */
+  /** A loop with the client's timeout. */
   RetryLoop(RetryNodes cluster) {
     this(cluster, Clock.nowMs() + cluster.timeoutMs);
   }
 
-  /** A call that ends a guard's lock. It goes on after the client's close. */
+  /** A loop that ends a guard's lock. It goes on after the client's close. */
   static RetryLoop toEnd(RetryNodes cluster, long deadlineMs) {
-    RetryLoop call = new RetryLoop(cluster, deadlineMs);
-    call.outlastsClient = true;
-    return call;
+    RetryLoop loop = new RetryLoop(cluster, deadlineMs);
+    loop.outlastsClient = true;
+    return loop;
   }
 
   /** Whether its copies have got no file descriptor for a while. */
@@ -104,8 +104,9 @@ final class RetryLoop {
   }
 
   /**
-   * Asks for a release, and repeats it with the use number that {@code other_use} names. A chore
-   * must not use this, because the use with that number may have begun after its caller returned.
+   * Asks for a release, and repeats it with the use number that {@code other_use} names. The
+   * cleanup queue must not use this, because the use with that number may have begun after its
+   * caller returned.
    */
   Reply release(Request first) throws InterruptedException {
     Reply reply = ask(first);
@@ -129,7 +130,7 @@ final class RetryLoop {
     if (Thread.interrupted()) {
       throw new InterruptedException();
     }
-    tries.clear();
+    backoffs.clear();
     starvedAtMs = Long.MAX_VALUE;
     try {
       return untilDefinite(copies);
@@ -220,7 +221,7 @@ final class RetryLoop {
       lateMs = Math.min(pollLateMs, lateMs);
     }
     long openThere = open.stream().filter(copy -> copy.exchange().node().equals(node)).count();
-    triesAt(node).nextAtMs = nowMs + (SILENCE_MS << openThere);
+    backoffAt(node).nextAtMs = nowMs + (SILENCE_MS << openThere);
     TransportExchange exchange = cluster.send(node, request);
     open.add(new Copy(exchange, lateMs));
     exchange.reply.thenRun(ended::release);
@@ -228,11 +229,11 @@ final class RetryLoop {
   }
 
   private long readyAtMs(TransportEndpoint node, long nowMs) {
-    return Math.max(triesAt(node).nextAtMs, node.busyUntilMs > nowMs ? node.busyUntilMs : 0);
+    return Math.max(backoffAt(node).nextAtMs, node.busyUntilMs > nowMs ? node.busyUntilMs : 0);
   }
 
-  private Tries triesAt(TransportEndpoint node) {
-    return tries.computeIfAbsent(node, any -> new Tries());
+  private Backoff backoffAt(TransportEndpoint node) {
+    return backoffs.computeIfAbsent(node, any -> new Backoff());
   }
 
   private void noteFailure(TransportEndpoint node, Reply reply) {
@@ -244,17 +245,18 @@ final class RetryLoop {
     if (nowMs - reply.sentMs() >= pollLateMs) {
       pollLateMs = Math.min(2 * pollLateMs, Transport.RESPONSE_MS_MAX);
     }
-    Tries tried = triesAt(node);
-    tried.lastFailure = reply;
-    tried.nextAtMs = nowMs + ThreadLocalRandom.current().nextLong(tried.pauseMs / 2, tried.pauseMs);
-    tried.pauseMs = Math.min(2 * tried.pauseMs, PAUSE_MS_MAX);
+    Backoff backoff = backoffAt(node);
+    backoff.lastFailure = reply;
+    backoff.nextAtMs =
+        nowMs + ThreadLocalRandom.current().nextLong(backoff.pauseMs / 2, backoff.pauseMs);
+    backoff.pauseMs = Math.min(2 * backoff.pauseMs, PAUSE_MS_MAX);
   }
 
   /** Whether the last failures of all nodes show a mistake that more time won't cure. */
   private boolean isHopeless(long triedMs) {
     Set<Reply.Kind> kinds = new HashSet<>();
     for (TransportEndpoint node : cluster.nodes()) {
-      Reply failure = triesAt(node).lastFailure;
+      Reply failure = backoffAt(node).lastFailure;
       kinds.add(failure == null ? Reply.Kind.UNKNOWN : failure.kind());
     }
     if (kinds.contains(Reply.Kind.UNKNOWN)
@@ -271,7 +273,7 @@ final class RetryLoop {
 
   private Reply giveUp() {
     for (TransportEndpoint node : cluster.endpoints()) {
-      Reply failure = triesAt(node).lastFailure;
+      Reply failure = backoffAt(node).lastFailure;
       if (failure != null && failure.kind() == Reply.Kind.LOCAL_REFUSAL) {
         return failure;
       }
@@ -281,7 +283,7 @@ final class RetryLoop {
 
   private String troubles() {
     return cluster.nodes().stream()
-        .map(node -> Objects.toString(triesAt(node).lastFailure, node.url + ": not asked"))
+        .map(node -> Objects.toString(backoffAt(node).lastFailure, node.url + ": not asked"))
         .collect(Collectors.joining("; "));
   }
 }
