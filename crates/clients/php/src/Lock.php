@@ -19,7 +19,7 @@ class Lock
 
     /** @internal */
     public function __construct(
-        private readonly Hold $hold,
+        private readonly Guard $hold,
         public readonly string $name,
         /** The secret that proves that the lock is yours. */
         public readonly string $token,

@@ -14,7 +14,7 @@ namespace Lockstead;
  */
 final class Process
 {
-    /** @var list<CurlTransport> This only keeps them from being freed. */
+    /** @var list<Transport> This only keeps them from being freed. */
     private static array $inherited = [];
 
     private readonly int|false $id;
@@ -40,7 +40,7 @@ final class Process
     }
 
     /** For a transport's destructor. A child that closed a connection would end its parent's TLS session. */
-    public function keepOpenInChild(CurlTransport $transport): void
+    public function keepOpenInChild(Transport $transport): void
     {
         if ($this->isInherited()) {
             self::$inherited[] = $transport;

@@ -17,18 +17,18 @@ final class Registry
 {
     private static ?self $current = null;
 
-    public readonly CallerHolds $callerHolds;
+    public readonly RegistryCallerHolds $callerHolds;
 
-    /** @var array<array-key, array<array-key, Grant>> by each of their names, and then by token */
+    /** @var array<array-key, array<array-key, RegistryGrant>> by each of their names, and then by token */
     private array $grants = [];
-    /** @var array<int, Acquisition> those with an owner, by object id */
+    /** @var array<int, AcquireCall> those with an owner, by object id */
     private array $acquires = [];
-    /** @var array<int, Release> by object id */
+    /** @var array<int, RegistryRelease> by object id */
     private array $releases = [];
 
     private function __construct(private readonly int|false $process)
     {
-        $this->callerHolds = new CallerHolds();
+        $this->callerHolds = new RegistryCallerHolds();
     }
 
     /** A forked child begins with an empty one. */
@@ -41,14 +41,14 @@ final class Registry
         return self::$current;
     }
 
-    /** @return array<array-key, Grant> by token */
+    /** @return array<array-key, RegistryGrant> by token */
     public function grantsOf(string $name): array
     {
         return $this->grants[$name] ?? [];
     }
 
     /** Returns the grant of this token that is known already, or else the new one. */
-    public function addGrant(Grant $new): Grant
+    public function addGrant(RegistryGrant $new): RegistryGrant
     {
         $grant = $this->grants[$new->claim->names[0]][$new->token] ??= $new;
         foreach ($grant->claim->names as $name) {
@@ -58,7 +58,7 @@ final class Registry
     }
 
     /** Forgets a grant, unless it has a guard or may get one. */
-    public function prune(Grant $grant): void
+    public function prune(RegistryGrant $grant): void
     {
         foreach ($this->isAcquiring($grant) ? [] : $grant->claim->names as $name) {
             // No function is called between the check and the removal, so no signal handler can add a guard there.
@@ -72,7 +72,7 @@ final class Registry
     }
 
     /** Whether a guard holds the token that this cluster would give for this claim. */
-    public function isNested(Cluster $cluster, Claim $claim): bool
+    public function isNested(RetryCluster $cluster, Claim $claim): bool
     {
         foreach ($this->grantsOf($claim->names[0]) as $grant) {
             if ($claim->sharesTokenWith($grant->claim) && $cluster->isSame($grant->cluster) && $grant->isHeld()) {
@@ -82,13 +82,13 @@ final class Registry
         return false;
     }
 
-    public function addAcquire(Acquisition $acquire): void
+    public function addAcquire(AcquireCall $acquire): void
     {
         $this->acquires[spl_object_id($acquire)] = $acquire;
     }
 
     /** Also sends the releases that were put off for this acquire. It may be called twice. */
-    public function removeAcquire(Acquisition $acquire, float $until): void
+    public function removeAcquire(AcquireCall $acquire, float $until): void
     {
         unset($this->acquires[spl_object_id($acquire)]);
         foreach ($this->grantsOf($acquire->terms->claim->names[0]) as $grant) {
@@ -97,7 +97,7 @@ final class Registry
     }
 
     /** Whether an acquire for a Lock may have been answered with this grant's token. */
-    public function isAcquiring(Grant $grant): bool
+    public function isAcquiring(RegistryGrant $grant): bool
     {
         foreach ($this->acquires as $acquire) {
             $sharesToken = $acquire->terms->claim->sharesTokenWith($grant->claim);
@@ -108,12 +108,12 @@ final class Registry
         return false;
     }
 
-    public function addRelease(Release $release): void
+    public function addRelease(RegistryRelease $release): void
     {
         $this->releases[spl_object_id($release)] = $release;
     }
 
-    public function removeRelease(Release $release): void
+    public function removeRelease(RegistryRelease $release): void
     {
         unset($this->releases[spl_object_id($release)]);
     }
@@ -123,7 +123,7 @@ final class Registry
      *
      * @throws LocksteadException
      */
-    public function completeReleases(Cluster $cluster, Claim $claim, float $until): void
+    public function completeReleases(RetryCluster $cluster, Claim $claim, float $until): void
     {
         do {
             $releases = $this->releases;

@@ -14,6 +14,7 @@ use JsonException;
  */
 final class Request
 {
+    public const LIVEZ = '/livez';
     public const ACQUIRE = '/v1/locks/acquire';
     public const RENEW = '/v1/locks/renew';
     public const RELEASE = '/v1/locks/release';

@@ -34,7 +34,7 @@ final class TransportTest extends TestCase
     public function testAClientNamesEachCurlFunctionThatItCallsIfThatIsDisabled(): void
     {
         $calls = [];
-        preg_match_all('/\bcurl_\w+(?=\()/', file_get_contents(__DIR__ . '/../src/CurlTransport.php'), $calls);
+        preg_match_all('/\bcurl_\w+(?=\()/', file_get_contents(__DIR__ . '/../src/Transport.php'), $calls);
         self::assertContains('curl_multi_exec', $calls[0]);
         foreach (array_unique($calls[0]) as $function) {
             $options = ['-d', "disable_functions=$function", '-d', 'display_errors=1'];

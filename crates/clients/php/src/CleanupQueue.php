@@ -1,0 +1,97 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * The cancels and releases of one client that no node has answered.
+ *
+ * PHP has no background, so they are tried briefly when the client acquires a lock, and never at exit. A chore that is
+ * dropped leaves its lock to expire. The methods take the cluster, because a cycle would keep its connections open.
+ *
+ * @internal
+ */
+final class CleanupQueue
+{
+    private const COUNT_MAX = 10_000;
+    /** Far above the usual TTL, because no lock expires during an outage. */
+    private const AGE_SECONDS_MAX = 3600.0;
+
+    /** @var array<int, CleanupTask> by object id; the next one comes first */
+    private array $queue = [];
+    private int|false $process = false;
+
+    public function add(CleanupTask $chore): void
+    {
+        $this->forgetThoseOfParent();
+        if (count($this->queue) < self::COUNT_MAX) {
+            $this->queue[spl_object_id($chore)] = $chore;
+        }
+    }
+
+    /** Tries a chore until this time. Says whether a node has answered, and keeps the chore if none has. */
+    public function attempt(RetryCluster $cluster, CleanupTask $chore, float $until): bool
+    {
+        // It goes to the end, so that one that is never answered holds up no others.
+        unset($this->queue[spl_object_id($chore)]);
+        $this->add($chore);
+        $left = $until - Clock::now();
+        if ($left <= 0) {
+            return false;
+        }
+        // A second node has its turn within the time.
+        $request = new Request($chore->path, $chore->body, $until, min(1.0, $left / 2), isBrief: true);
+        try {
+            (new RetryLoop($cluster, $request))->run();
+        } catch (LocksteadException) {
+            return false;
+        }
+        unset($this->queue[spl_object_id($chore)]);
+        return true;
+    }
+
+    /**
+     * Makes one brief try for all chores together, of at most so many seconds. Says whether it was enough.
+     *
+     * @param list<string> $names the locks that the caller wants, whose chores come first
+     */
+    public function catchUp(RetryCluster $cluster, array $names, float $seconds = INF): bool
+    {
+        $this->forgetThoseOfParent();
+        if ($this->queue === []) {
+            return true;
+        }
+        $now = Clock::now();
+        $until = $now + min($seconds, $cluster->nodes->briefSeconds());
+        // A signal handler may add a chore meanwhile, so the queue is not replaced.
+        foreach ($this->queue as $id => $chore) {
+            if ($now - $chore->since > self::AGE_SECONDS_MAX) {
+                unset($this->queue[$id]);
+            }
+        }
+        foreach ($this->thatMayFree($names) + $this->queue as $chore) {
+            if (Clock::now() >= $until || !$this->attempt($cluster, $chore, $until)) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    /**
+     * @param list<string> $names
+     *
+     * @return array<int, CleanupTask> by object id
+     */
+    public function thatMayFree(array $names): array
+    {
+        return array_filter($this->queue, static fn (CleanupTask $chore): bool => $chore->mayFree($names));
+    }
+
+    private function forgetThoseOfParent(): void
+    {
+        if ($this->process !== getmypid()) {
+            [$this->queue, $this->process] = [[], getmypid()];
+        }
+    }
+}

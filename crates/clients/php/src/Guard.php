@@ -1,0 +1,357 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+use Fiber;
+use Throwable;
+use WeakReference;
+
+/**
+ * The state of a Lock, whose methods say what these do. It is an object of its own, so that it can be kept for the
+ * cleanup after a fatal error while the Lock is still destroyed when the program forgets it.
+ *
+ * @internal
+ */
+final class Guard
+{
+    private const DEFAULT_TTL_MS = 30_000;
+
+    public readonly int $fence;
+
+    /** @var WeakReference<Fiber>|null the fiber that took the lock; null for the main program */
+    private readonly ?WeakReference $fiber;
+    private readonly string $name;
+    private readonly string $token;
+    private readonly float $granted;
+    /** Only for a scheduled job. */
+    private readonly ?JobsSuccessReport $report;
+    /** What the renewals ask for. The lock's own TTL may be that of another guard with the same owner. */
+    private readonly int $ownTtlMs;
+    /** Whether the cluster has lowered its longest TTL since the grant. */
+    private bool $isTtlRefused = false;
+    private float $ttl = 0.0;
+    private float $deadline = 0.0;
+    private bool $isReleased = false;
+    /** Whether it is decided if a lost lock is released. The program's first way of ending it counts. */
+    private bool $isLossSettled = false;
+    /** The argument of a finish() that has begun and not ended. If it is interrupted, it is repeated. */
+    private float|Result|null $unfinished = null;
+    /** @var 'expired'|'not_holder'|'wrong_cluster'|null */
+    private ?string $lostReason = null;
+    private ?LocksteadException $lastTrouble = null;
+
+    public function __construct(
+        public readonly RetryCluster $cluster,
+        private readonly RegistryGrant $grant,
+        private readonly Terms $terms,
+        Answer $answer,
+        private readonly Process $process,
+    ) {
+        $fiber = Fiber::getCurrent();
+        $this->fiber = $fiber === null ? null : WeakReference::create($fiber);
+        $this->name = $terms->nameIn($answer);
+        $this->token = $grant->token;
+        $this->fence = $answer->int('fence');
+        $this->granted = Clock::now();
+        $isJob = $answer->time('period') !== null;
+        $this->report = $isJob ? new JobsSuccessReport($cluster, $terms->name, $this->fence) : null;
+        $this->ownTtlMs = $terms->ttlMs > 0 ? $terms->ttlMs : self::DEFAULT_TTL_MS;
+        $this->extend($answer);
+    }
+
+    /** From now on this guard counts for its token, and is released after a fatal error. */
+    public function register(): void
+    {
+        $this->grant->add($this);
+        Registry::current()->callerHolds->add($this);
+        FatalErrors::register($this, $this->abandon(...));
+    }
+
+    public function unregister(): void
+    {
+        $this->grant->remove($this);
+        Registry::current()->callerHolds->remove($this);
+        FatalErrors::forget($this);
+    }
+
+    public function isHeldByThisFiber(): bool
+    {
+        $current = Fiber::getCurrent();
+        return ($current === null ? $this->fiber === null : $this->fiber?->get() === $current) && $this->validFor() > 0;
+    }
+
+    public function validFor(): float
+    {
+        return $this->isOurs() && $this->lostReason() === null ? max(0.0, $this->deadline - Clock::now()) : 0.0;
+    }
+
+    /** @return 'expired'|'not_holder'|'wrong_cluster'|null */
+    public function lostReason(): ?string
+    {
+        if ($this->isOurs() && Clock::now() >= $this->deadline) {
+            $this->lose(null);
+        }
+        return $this->lostReason;
+    }
+
+    public function renew(): void
+    {
+        $this->requireHeld();
+        if ($this->validFor() > $this->ttl * 3 / 4) {
+            return;
+        }
+        try {
+            $answer = $this->askToRenew($this->isTtlRefused ? [] : ['ttl_ms' => $this->ownTtlMs]);
+            if ($answer->code === 'invalid_ttl' && !$this->isTtlRefused) {
+                $this->isTtlRefused = true;
+                $answer = $this->askToRenew();
+            }
+            $this->extend($answer->orThrow());
+            $this->cluster->hasWarnedOfRenewals = false;
+        } catch (LocksteadException $trouble) {
+            $this->lose($trouble);
+        }
+        $this->requireHeld();
+    }
+
+    /** Notes that the token is gone, which this guard has not heard from the cluster itself. */
+    public function revoke(?LocksteadException $cause = null): void
+    {
+        if ($this->validFor() > 0) {
+            $this->lose($cause ?? new NotHolderException('it was ended elsewhere in this program', 'not_holder'));
+        }
+    }
+
+    public function keep(float $seconds): void
+    {
+        // It is negative if the period has ended during the work.
+        $this->finish(Seconds::toKeep($seconds < 0 ? 0.0 : $seconds));
+    }
+
+    /** @param float|Result $ending for how many seconds to keep the lock, or the result of a scheduled run */
+    public function finish(float|Result $ending): void
+    {
+        if ($this->isReleased) {
+            return;
+        }
+        if ($this->validFor() <= 0) {
+            $this->releaseLost($ending, $this->cluster->nodes->briefSeconds());
+            throw $this->lossError();
+        }
+        if (!$ending instanceof Result) {
+            $this->grant->keepUntil($this->granted + $ending);
+        }
+        [$this->isReleased, $this->unfinished] = [true, $ending];
+        try {
+            $this->end($ending);
+            $this->finished();
+        } catch (LocksteadException $trouble) {
+            $this->finished();
+            if ($trouble instanceof NotHolderException) {
+                $this->lose($trouble);
+                $this->releaseLost($ending, $this->cluster->nodes->briefSeconds());
+                throw $this->lossError();
+            }
+            throw $trouble;
+        } catch (Throwable $interruption) {
+            $this->repeatFinish();
+            throw $interruption;
+        }
+    }
+
+    /** Releases the lock, if the program has not. A scheduled run that ends in this way has failed. */
+    public function abandon(): void
+    {
+        $this->repeatFinish();
+        if ($this->validFor() > 0) {
+            try {
+                $this->finish($this->report === null ? 0.0 : Result::Failed);
+            } catch (LocksteadException) {
+                // Its TTL ends it.
+            }
+            $this->cluster->log->warning("the lock \"{$this->name}\" was still held when its object was destroyed");
+        }
+        // The program may be about to exit, so the release waits for the next acquire.
+        $this->releaseLost(0.0, 0.0);
+        $this->unregister();
+    }
+
+    private function extend(Answer $answer): void
+    {
+        $this->deadline = $answer->deadline();
+        $this->ttl = min($answer->int('ttl_ms'), $this->ownTtlMs) / 1000;
+    }
+
+    /** A forked child has the object, but not the lock. */
+    private function isOurs(): bool
+    {
+        return !$this->isReleased && !$this->process->isInherited();
+    }
+
+    /** Repeats a finish() that a signal handler or a fatal error has interrupted. */
+    private function repeatFinish(): void
+    {
+        if ($this->unfinished === null || $this->process->isInherited()) {
+            return;
+        }
+        try {
+            $this->end($this->unfinished);
+        } catch (LocksteadException $trouble) {
+            // The first request may have ended the lock. But an unconfirmed success is a lost run.
+            if ($this->unfinished === Result::Done) {
+                $this->lose($trouble);
+                $this->releaseLost(Result::Done, 0.0);
+            }
+        }
+        $this->finished();
+    }
+
+    private function finished(): void
+    {
+        $this->unfinished = null;
+        $this->unregister();
+    }
+
+    private function end(float|Result $ending): void
+    {
+        if ($ending === Result::Done) {
+            $this->report?->deliver($this->untilDeadline(Request::RELEASE, $this->releaseBody($ending)));
+        } elseif (!$ending instanceof Result && $this->isKeep($ending)) {
+            $this->keepFor($ending);
+        } else {
+            $this->release($ending instanceof Result ? $ending : null);
+        }
+    }
+
+    /** A keep whose time is over is a plain release. */
+    private function isKeep(float $seconds): bool
+    {
+        return $this->granted + $seconds - Clock::now() >= GuardKeep::SECONDS_MIN;
+    }
+
+    private function release(?Result $result): void
+    {
+        try {
+            if ($result === null) {
+                $until = Clock::now() + $this->cluster->timeout;
+                $this->grant->release($this->cluster, $this->name, $until, $this->deadline);
+            } else {
+                $this->cluster->ask(Request::RELEASE, $this->releaseBody($result));
+            }
+        } catch (UnavailableException $trouble) {
+            $this->releaseLater($result, 0.0);
+            throw $trouble;
+        }
+    }
+
+    /**
+     * No lock expires during an outage, so the cluster may still count one that has expired for this guard.
+     *
+     * @param float|Result $ending as in finish()
+     */
+    private function releaseLost(float|Result $ending, float $trySeconds): void
+    {
+        if ($this->isLossSettled || $this->lostReason() !== 'expired' || $this->process->isInherited()) {
+            return;
+        }
+        $this->isLossSettled = true;
+        // A release would skip the delay.
+        if ($this->terms->delayMs <= 0 && ($ending instanceof Result || !$this->isKeep($ending))) {
+            // A run has failed, as its expiry would record.
+            $this->releaseLater($this->report === null ? null : Result::Failed, $trySeconds);
+        }
+    }
+
+    /** Makes the release a chore, and tries it for so long now. */
+    private function releaseLater(?Result $result, float $trySeconds): void
+    {
+        // Another program with this owner may have the token by then.
+        if ($this->terms->owner === null && !$this->process->isInherited()) {
+            $release = new CleanupTask(Request::RELEASE, $this->releaseBody($result), $this->grant->claim->names);
+            $this->cluster->chores->attempt($this->cluster, $release, Clock::now() + $trySeconds);
+        }
+    }
+
+    /** @return array<string, string> */
+    private function releaseBody(?Result $result): array
+    {
+        $body = ['name' => $this->name, 'token' => $this->token];
+        return $result === null ? $body : $body + ['result' => $result->value];
+    }
+
+    private function keepFor(float $keep): void
+    {
+        $left = max(GuardKeep::SECONDS_MIN, $this->granted + $keep - Clock::now());
+        $answer = $this->askToRenew(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);
+        if ($answer->code === 'invalid_ttl') {
+            // The work is done, so the other machines must not begin it now.
+            $this->askToRenew(['ttl_ms' => GuardKeep::maximumMs($answer), 'done' => true])->orThrow();
+            throw GuardKeep::refusal($keep, $answer);
+        }
+        $answer->orThrow();
+    }
+
+    /**
+     * Tries until a node answers, or until the deadline.
+     *
+     * @param array<string, int|bool|null> $terms
+     */
+    private function askToRenew(array $terms = []): Answer
+    {
+        $body = ['name' => $this->name, 'token' => $this->token] + $terms;
+        return (new RetryLoop($this->cluster, $this->untilDeadline(Request::RENEW, $body)))->run();
+    }
+
+    /** @param array<string, mixed> $body */
+    private function untilDeadline(string $path, array $body): Request
+    {
+        return new Request($path, $body, $this->deadline, min(1.0, $this->ttl / 8), isOfGuard: true);
+    }
+
+    private function lose(?LocksteadException $trouble): void
+    {
+        if ($this->lostReason !== null || $this->process->isInherited()) {
+            return;
+        }
+        $this->lostReason = match ($trouble?->errorCode) {
+            'not_holder' => 'not_holder',
+            'wrong_cluster' => 'wrong_cluster',
+            default => 'expired',
+        };
+        $this->lastTrouble = $trouble;
+        $this->unregister();
+        if ($this->lostReason === 'not_holder') {
+            Registry::current()->revoke($this->name, $this->token, $trouble);
+        }
+        $this->cluster->log->warning($this->lossError()->getMessage());
+    }
+
+    private function requireHeld(): void
+    {
+        if ($this->validFor() <= 0) {
+            throw $this->lossError();
+        }
+    }
+
+    private function lossError(): NotHolderException
+    {
+        $trouble = $this->lastTrouble?->getMessage();
+        $why = match ($this->lostReason()) {
+            'expired' => $trouble === null
+                ? "it has expired, because it was not renewed within its ttl of {$this->ttl} s"
+                : "it has expired, because no renewal succeeded in time. $trouble",
+            'not_holder' => (string) $trouble,
+            'wrong_cluster' => "an endpoint leads to another cluster. $trouble",
+            null => $this->isReleased ? 'it was released' : 'it belongs to the parent of this forked process',
+        };
+        if ($this->report !== null && $this->lostReason !== null) {
+            // The release of a run that has ended says best what became of it.
+            $why = rtrim($this->isReleased ? $trouble ?? $why : $why, '.') . '. The job may run again';
+        }
+        $code = $this->lostReason === 'not_holder' ? 'not_holder' : '';
+        $message = "The lock \"{$this->name}\" is not held any more: $why";
+        return new NotHolderException($message, $code, $this->lastTrouble);
+    }
+}

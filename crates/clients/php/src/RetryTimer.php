@@ -1,0 +1,110 @@
+<?php
+
+declare(strict_types=1);
+
+namespace Lockstead;
+
+/**
+ * The timing of the tries of one call: when the next one begins, and where.
+ *
+ * The addresses are tried in rounds, with a growing pause between them. The next address has its turn when a try has
+ * failed, or has been silent for a while. A slow try stays open, because slow is not dead.
+ *
+ * @internal
+ */
+final class RetryTimer
+{
+    /** Nodes give up after 5 s, so a try that is older than this is unlikely to be answered. */
+    public const PATIENCE_SECONDS_MAX = 6.0;
+    /** How many more tries a brisk call may have open. Its pace halves after them, so that a late answer finds its try. */
+    private const BRISK_TRIES = 4;
+
+    /** @var list<TransportEndpoint> the addresses that have not had their turn in this round */
+    private array $round;
+    /** @var array<string, float> until when each overloaded address is left alone, by URL */
+    private array $restEnds = [];
+    private float $pause = 0.05;
+    private float $pauseEnds = 0.0;
+    private float $patienceEnds = 0.0;
+
+    /** @param bool $isBrisk it sends more copies to the only endpoint, where any of them may lead to a dead host */
+    public function __construct(
+        private readonly RetryNodes $nodes,
+        private readonly float $patience,
+        private readonly bool $isBrisk,
+    ) {
+        $this->round = $nodes->inOrder();
+    }
+
+    /** How many tries may be open. */
+    public function room(): int
+    {
+        return count($this->nodes->inOrder()) + 2 + ($this->isBrisk ? self::BRISK_TRIES : 0);
+    }
+
+    /** When next() may have an address again. */
+    public function dueAt(): float
+    {
+        return max($this->pauseEnds, $this->patienceEnds);
+    }
+
+    /**
+     * The address for a try that begins now, if one is due.
+     *
+     * @param array<int, TransportExchange> $open the tries that are open, oldest first
+     */
+    public function next(array $open): ?TransportEndpoint
+    {
+        $now = Clock::now();
+        $this->restEnds = array_filter($this->restEnds, static fn (float $end): bool => $end > $now);
+        while ($now >= $this->dueAt()) {
+            $node = array_shift($this->round);
+            if ($node === null) {
+                $this->round = $this->nodes->inOrder();
+                $pause = min($this->pause, $this->patience) * random_int(500, 1000) / 1000;
+                $this->pauseEnds = min([$now + $pause, ...array_values($this->restEnds)]);
+                $this->pause = min($this->pause * 2, 1.0);
+                continue;
+            }
+            if (array_key_exists($node->url, $this->restEnds)) {
+                continue;
+            }
+            $isThere = static fn (TransportExchange $try): bool => $try->node->url === $node->url;
+            $there = array_values(array_filter($open, $isThere));
+            $copies = count($there);
+            if ($copies > 0 && $now < $there[$copies - 1]->sent + $this->delay($copies - 1)) {
+                continue;
+            }
+            // The other addresses wait neither for an unproven hint, nor for a second try at a silent address.
+            if ($copies === 0 && $this->nodes->isTrusted($node)) {
+                $this->began(count($open));
+            }
+            return $node;
+        }
+        return null;
+    }
+
+    /** Notes a try that the next one waits for, and how many others are open beside it. */
+    public function began(int $others): void
+    {
+        $this->patienceEnds = Clock::now() + $this->delay($others);
+    }
+
+    public function failed(): void
+    {
+        $this->patienceEnds = 0.0;
+    }
+
+    /** Leaves an overloaded address alone for 1 to 1.5 times the pause that it asks for. */
+    public function rest(TransportEndpoint $node, float $seconds): void
+    {
+        $rest = min($seconds, self::PATIENCE_SECONDS_MAX) * random_int(1000, 1500) / 1000;
+        $this->restEnds[$node->url] = Clock::now() + $rest;
+    }
+
+    private function delay(int $others): float
+    {
+        $doublings = $this->isBrisk ? (int) ($others > self::BRISK_TRIES) : $others;
+        return min($this->patience * 2 ** $doublings, self::PATIENCE_SECONDS_MAX);
+    }
+}
