@@ -64,17 +64,19 @@ func (c *Client) obtain(ctx context.Context, body *acquisition, b budget) (*gran
 	if err := processRegistry.awaitReleases(ctx, c, asked, b); err != nil {
 		return nil, 0, err
 	}
-	ticket, err := c.admission.enter(ctx, b)
+	admitted, err := c.admission.enter(ctx, b)
 	if err != nil {
 		return nil, 0, err
 	}
-	defer ticket.close()
-	b.timeout += ticket.extraTime
-	return c.askUntilValid(ctx, body, asked, b, ticket)
+	defer admitted.close()
+	b.timeout += admitted.extraTime
+	return c.askUntilValid(ctx, body, asked, b, admitted)
 }
 
 // askUntilValid asks until it has a grant that is still valid, and also returns until when to count on it.
-func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked claim, b budget, ticket *ticket) (*grant, time.Duration, error) {
+func (c *Client) askUntilValid(
+	ctx context.Context, wanted *acquisition, asked claim, b budget, admitted *admittedAcquire,
+) (*grant, time.Duration, error) {
 	body := *wanted
 	body.Metadata = metadata(body.Labels)
 	hasWaited := false
@@ -82,7 +84,7 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 	onAcquire := func(next *acquisition) {
 		if next.Wait > 0 && !hasWaited {
 			hasWaited = true
-			ticket.beginWait()
+			admitted.beginWait()
 			c.warnIfWaitingForItself(ctx, asked)
 		}
 		if processRegistry.isNested(c, asked) { // Any labels would replace those of the outer lock.
@@ -93,33 +95,33 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 		var id [16]byte
 		rand.Read(id[:]) // It never fails.
 		body.RequestID = hex.EncodeToString(id[:])
-		t := c.tries(body.request(), b)
+		loop := c.newRetryLoop(body.request(), b)
 		// The grant of an owner is never cancelled, so only closing its own connection withdraws the request.
-		t.mayCombine, t.onAcquire = body.Owner == nil, onAcquire
-		t.onAnswer, t.onTrouble = ticket.noteAnswer, c.admission.noteTrouble
+		loop.mayCombine, loop.onAcquire = body.Owner == nil, onAcquire
+		loop.onAnswer, loop.onTrouble = admitted.noteAnswer, c.admission.noteTrouble
 		// A free lock then needs no connection of its own, and its acquire keeps its place until the answer.
-		t.triesFirst = ticket.isBusy
-		t.isInCrowd = ticket.isBusy
-		won, err := t.run(ctx)
+		loop.triesFirst = admitted.isBusy
+		loop.isInCrowd = admitted.isBusy
+		won, err := loop.run(ctx)
 		if err == nil {
 			granted := won.answer.(grant)
 			if granted.Warnings != nil {
 				c.passOnWarnings(body.Name, *granted.Warnings)
 			}
 			if deadline := granted.deadline(won.sent); now() < deadline {
-				if t.isClean() {
-					t.closeAll()
+				if loop.isClean() {
+					loop.closeAll()
 					return &granted, deadline, nil
 				}
-				left := &leftovers{tries: t, body: body, kept: granted.Fence}
-				left.cleanUp(min(c.nodes.cleanUpTime(), (deadline-now())/8)) // Nobody renews the lock meanwhile.
+				cancel := &cleanupCancel{loop: loop, body: body, kept: granted.Fence}
+				cancel.cleanUp(min(c.nodes.cleanUpTime(), (deadline-now())/8)) // Nobody renews the lock meanwhile.
 				return &granted, deadline, nil
 			}
 		}
 		if held := new(Error); errors.As(err, &held) && held.Kind == ErrHeld {
 			held.describeHeld(body.Name)
 			held.describePeriod()
-			if body.due != nil {
+			if body.job != nil {
 				c.passOnWarnings(body.Name, held.warnings)
 				c.warnIfMisscheduled(body, held)
 			}
@@ -128,8 +130,8 @@ func (c *Client) askUntilValid(ctx context.Context, wanted *acquisition, asked c
 			describePool(err)
 		}
 		// A grant that came too late is cancelled, since the cluster may count it for longer than we may.
-		left := &leftovers{tries: t, body: body, hasUnusedGrant: err == nil}
-		left.cleanUp(c.nodes.cleanUpTime())
+		cancel := &cleanupCancel{loop: loop, body: body, hasUnusedGrant: err == nil}
+		cancel.cleanUp(c.nodes.cleanUpTime())
 		if err == nil {
 			if now() < b.end() {
 				continue

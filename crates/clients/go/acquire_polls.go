@@ -17,14 +17,14 @@ const (
 var errAbandoned = errors.New("it stopped answering while the request waited")
 
 // planWait sets how long a copy of an acquire waits, if its caller has so much time left.
-func (t *tries) planWait(x *try, body *acquisition, left time.Duration) {
+func (l *retryLoop) planWait(x *try, body *acquisition, left time.Duration) {
 	if body.isTry {
 		return
 	}
 	longest := pollMax
-	if t.triesFirst {
+	if l.triesFirst {
 		longest = 0
-	} else if x.isBorrowing = t.mayBorrow(); x.isBorrowing {
+	} else if x.isBorrowing = l.mayBorrow(); x.isBorrowing {
 		longest = briefPoll
 	}
 	left = left.Truncate(time.Millisecond)
@@ -34,33 +34,33 @@ func (t *tries) planWait(x *try, body *acquisition, left time.Duration) {
 
 // mayBorrow says whether a waiter that gets no file descriptor may ask briefly on an ordinary connection. Its lock could
 // otherwise lie free for ever. One waiter does so at a time, or one per second while no answer comes.
-func (t *tries) mayBorrow() bool {
-	last := t.client.borrowedAt.Load()
-	if t.starvedAt == 0 || isWithin(t.starvedAt, time.Second) || isWithin(time.Duration(last), time.Second) {
+func (l *retryLoop) mayBorrow() bool {
+	last := l.client.borrowedAt.Load()
+	if l.starvedAt == 0 || isWithin(l.starvedAt, time.Second) || isWithin(time.Duration(last), time.Second) {
 		return false
 	}
-	return t.client.borrowedAt.CompareAndSwap(last, int64(now()))
+	return l.client.borrowedAt.CompareAndSwap(last, int64(now()))
 }
 
 // noteConnection takes in whether a try that has ended got a file descriptor.
-func (t *tries) noteConnection(x *try) {
+func (l *retryLoop) noteConnection(x *try) {
 	if x.isBorrowing {
-		t.client.borrowedAt.Store(0)
+		l.client.borrowedAt.Store(0)
 	}
 	if x.isInCrowd && x.err != nil && x.err.isLocal {
-		t.starvedAt = cmp.Or(t.starvedAt, now())
+		l.starvedAt = cmp.Or(l.starvedAt, now())
 	} else {
-		t.starvedAt = 0
+		l.starvedAt = 0
 	}
 }
 
-// sendWaiting is send for a request that waits for a lock. It is abandoned if its answer is later than patience allows.
-func (c *Client) sendWaiting(x *try, patience time.Duration) {
+// sendWaiting is send for a request that waits for a lock. It is abandoned if no answer comes within timeout after its wait.
+func (c *Client) sendWaiting(x *try, timeout time.Duration) {
 	ctx, abandon := x.contextAndCancel()
-	late := time.AfterFunc(x.wait+patience, func() { abandon(errAbandoned) }) // cheaper than a second context
+	late := time.AfterFunc(x.wait+timeout, func() { abandon(errAbandoned) }) // cheaper than a second context
 	defer late.Stop()
 	// A node that takes no connection is left without sitting out the wait.
-	connecting := time.AfterFunc(time.Second+patience, func() {
+	connecting := time.AfterFunc(time.Second+timeout, func() {
 		if !x.isConnected.Load() {
 			abandon(errAbandoned)
 		}

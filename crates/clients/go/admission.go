@@ -24,21 +24,22 @@ const (
 //
 // Invariant: the queue is empty unless all places are taken.
 type admission struct {
-	mu      sync.Mutex
-	limit   limit
-	lag     lagMeter // It runs while callers are queued.
-	pace    pace
-	ownPace pace      // by a clock that stands still while the program is blocked
-	taken   int       // places
-	open    int       // acquires: those that are queued here, have a place, or wait at a node
-	queue   list.List // of chan struct{}, which is closed when its caller gets a place
-	trouble string    // the latest of an acquire since the last answer
+	mu            sync.Mutex
+	limit         admissionLimit
+	stalls        stallMeter // It runs while callers are queued.
+	throughput    throughput
+	ownThroughput throughput // by a clock that stands still while the program is blocked
+	taken         int        // places
+	open          int        // acquires: those that are queued here, have a place, or wait at a node
+	queue         list.List  // of chan struct{}, which is closed when its caller gets a place
+	trouble       string     // the latest of an acquire since the last answer
 
 	isFar atomic.Bool // Even the quickest answer has taken farFrom, and the last one showed no load.
 }
 
-// ticket is an acquire that was admitted. One goroutine owns it.
-type ticket struct {
+// admittedAcquire is an acquire that got a place, which it keeps until it is answered or waits at a node.
+// One goroutine owns it.
+type admittedAcquire struct {
 	admission *admission
 	began     time.Duration
 	extraTime time.Duration // what the caller gets back, because the program was blocked while it was queued
@@ -48,47 +49,47 @@ type ticket struct {
 
 // enter waits for a place. It gives up while the caller still has some time, because a place would be wasted on a caller
 // that leaves before the answer. It gives up at once if the queue is too long for that time, because the garbage collector
-// would otherwise spend the program's CPU on the stacks of callers that wait in vain. The ticket must be closed.
+// would otherwise spend the program's CPU on the stacks of callers that wait in vain. The result must be closed.
 //
 // The budget doesn't run while the program is blocked, except in an outage. The deadline of the context always does.
-func (a *admission) enter(ctx context.Context, b budget) (*ticket, error) {
+func (a *admission) enter(ctx context.Context, b budget) (*admittedAcquire, error) {
 	contextStay := stayByContext(ctx)
 	budgetStay := stayByBudget(b)
 	a.mu.Lock()
 	if ahead := a.queue.Len(); ahead == 0 {
-		a.pace = pace{}
-		a.ownPace = pace{}
-	} else if a.pace.isHopeless(ahead, contextStay) || a.ownPace.isHopeless(ahead, budgetStay) {
+		a.throughput = throughput{}
+		a.ownThroughput = throughput{}
+	} else if a.throughput.isHopeless(ahead, contextStay) || a.ownThroughput.isHopeless(ahead, budgetStay) {
 		trouble := a.trouble
 		a.mu.Unlock()
 		time.Sleep(min(contextStay, hopelessStay))
 		return nil, unsent(ctx, trouble)
 	}
 	a.open++
-	t := &ticket{admission: a, hasPlace: true, isBusy: a.open > quietAcquiresMax}
+	admitted := &admittedAcquire{admission: a, hasPlace: true, isBusy: a.open > quietAcquiresMax}
 	if a.taken < int(a.limit.size) {
 		a.taken++
 		a.mu.Unlock()
-		t.began = now()
-		return t, nil
+		admitted.began = now()
+		return admitted, nil
 	}
-	admitted := make(chan struct{})
-	queued := a.queue.PushBack(admitted)
-	a.lag.run(&a.mu, &a.queue)
-	blockedBefore := a.lag.blocked()
+	turn := make(chan struct{})
+	queued := a.queue.PushBack(turn)
+	a.stalls.run(&a.mu, &a.queue)
+	blockedBefore := a.stalls.blocked()
 	a.mu.Unlock()
 
 	arrived := now()
 	for left := min(contextStay, budgetStay); ; {
-		awaitTurn(ctx, admitted, left)
-		t.began = now()
+		awaitTurn(ctx, turn, left)
+		admitted.began = now()
 		a.mu.Lock()
-		t.extraTime = a.lag.excusedSince(blockedBefore)
-		if isClosed(admitted) {
+		admitted.extraTime = a.stalls.excusedSince(blockedBefore)
+		if isClosed(turn) {
 			a.mu.Unlock()
-			return t, nil
+			return admitted, nil
 		}
-		left = min(contextStay, budgetStay+t.extraTime) - (t.began - arrived)
+		left = min(contextStay, budgetStay+admitted.extraTime) - (admitted.began - arrived)
 		if left <= 0 || ctx.Err() != nil {
 			break
 		}
@@ -149,42 +150,42 @@ func (a *admission) noteTrouble(report string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.trouble = report
-	a.lag.noteTrouble()
+	a.stalls.noteTrouble()
 }
 
 // noteAnswer gives up the place of an acquire that the cluster has granted, or has found held.
-func (t *ticket) noteAnswer(answered answer) {
-	t.leave(func(a *admission) {
+func (aa *admittedAcquire) noteAnswer(answered answer) {
+	aa.leave(func(a *admission) {
 		if granted, ok := answered.(grant); ok {
 			a.limit.noteGrant(granted.lease)
 		}
 		at := now()
-		a.limit.noteAnswer(t.began, at, a.queue.Len() > 0)
-		a.isFar.Store(a.limit.quickest >= farFrom && at-t.began < loadedFrom*a.limit.quickest)
-		a.pace.noteAnswer(at, a.limit.size)
-		a.ownPace.noteAnswer(at-a.lag.blocked(), a.limit.size)
+		a.limit.noteAnswer(aa.began, at, a.queue.Len() > 0)
+		a.isFar.Store(a.limit.quickest >= farFrom && at-aa.began < loadedFrom*a.limit.quickest)
+		a.throughput.noteAnswer(at, a.limit.size)
+		a.ownThroughput.noteAnswer(at-a.stalls.blocked(), a.limit.size)
 		a.trouble = ""
-		a.lag.noteAnswer()
+		a.stalls.noteAnswer()
 	})
 }
 
 // beginWait gives up the place of an acquire that goes on to wait at a node. Waiters would otherwise block free locks.
-func (t *ticket) beginWait() { t.leave(func(*admission) {}) }
+func (aa *admittedAcquire) beginWait() { aa.leave(func(*admission) {}) }
 
-func (t *ticket) close() {
-	t.leave(func(a *admission) { a.limit.halveIfSlow(t.began, now()) })
-	t.admission.mu.Lock()
-	defer t.admission.mu.Unlock()
-	t.admission.open--
+func (aa *admittedAcquire) close() {
+	aa.leave(func(a *admission) { a.limit.halveIfSlow(aa.began, now()) })
+	aa.admission.mu.Lock()
+	defer aa.admission.mu.Unlock()
+	aa.admission.open--
 }
 
 // leave gives the place to the next caller, after adapt. It does nothing if the place is gone already.
-func (t *ticket) leave(adapt func(*admission)) {
-	if !t.hasPlace {
+func (aa *admittedAcquire) leave(adapt func(*admission)) {
+	if !aa.hasPlace {
 		return
 	}
-	t.hasPlace = false
-	a := t.admission
+	aa.hasPlace = false
+	a := aa.admission
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	adapt(a)

@@ -21,9 +21,9 @@ const (
 	commitMax = 400 * time.Millisecond
 )
 
-// limit is how many acquires a client may have under way. Like TCP's congestion window, it grows while answers are quick,
-// and is halved when they are slow.
-type limit struct {
+// admissionLimit is how many acquires a client may have under way. Like TCP's congestion window, it grows while answers are
+// quick, and is halved when they are slow.
+type admissionLimit struct {
 	size     float64
 	quickest time.Duration // of all answers; 0 before the first
 	halvedAt time.Duration
@@ -31,13 +31,13 @@ type limit struct {
 }
 
 // noteGrant takes in how long a commit takes: that much of the TTL is gone when the node responds.
-func (l *limit) noteGrant(granted lease) {
+func (l *admissionLimit) noteGrant(granted lease) {
 	l.commit = min(max(time.Duration(*granted.TTL-*granted.ExpiresIn)*time.Millisecond, 0), commitMax)
 }
 
 // noteAnswer adapts the limit to an acquire that began at began, and was answered at the moment at. The limit grows beyond
 // its first size only while it keeps callers back, since only then do the answers show that the cluster can take so much.
-func (l *limit) noteAnswer(began, at time.Duration, keepsBack bool) {
+func (l *admissionLimit) noteAnswer(began, at time.Duration, keepsBack bool) {
 	took := at - began
 	if l.quickest == 0 || took < l.quickest {
 		l.quickest = took
@@ -53,13 +53,13 @@ func (l *limit) noteAnswer(began, at time.Duration, keepsBack bool) {
 //
 // The time in which the program was blocked counts here. A Go program is mostly blocked by a lack of CPU, and gets more
 // done with a lower limit then. That turns nobody away, since this time doesn't count against a queued caller.
-func (l *limit) halveIfSlow(began, at time.Duration) {
+func (l *admissionLimit) halveIfSlow(began, at time.Duration) {
 	if l.isSlow(at-began) && began >= l.halvedAt {
 		l.size = max(l.size/2, limitMin)
 		l.halvedAt = at
 	}
 }
 
-func (l *limit) isSlow(took time.Duration) bool {
+func (l *admissionLimit) isSlow(took time.Duration) bool {
 	return took > max(slowFrom, l.quickest+max(delayMin, l.quickest/2)+commitsPerAnswer*l.commit)
 }

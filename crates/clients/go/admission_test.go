@@ -17,7 +17,7 @@ func fleet(clients int, roundTrip func(at time.Duration) time.Duration) (used fl
 		client      int
 		began, ends time.Duration
 	}
-	limits, taken := slices.Repeat([]limit{{size: limitFirst}}, clients), make([]int, clients)
+	limits, taken := slices.Repeat([]admissionLimit{{size: limitFirst}}, clients), make([]int, clients)
 	var underWay []acquire
 	var freeAt time.Duration
 	fill := func(client int, at time.Duration) {
@@ -55,7 +55,7 @@ func TestLimitFillsTheClusterAndCausesNoCopies(t *testing.T) {
 }
 
 func TestOnePauseHalvesTheLimitOnceAndAQuietClientGetsItBack(t *testing.T) {
-	l := limit{size: limitFirst}
+	l := admissionLimit{size: limitFirst}
 	l.noteAnswer(0, time.Millisecond, false)
 	for range limitFirst {
 		l.noteAnswer(time.Second, 5*time.Second, true)
@@ -72,7 +72,7 @@ func TestOnePauseHalvesTheLimitOnceAndAQuietClientGetsItBack(t *testing.T) {
 }
 
 func TestASlowDiskIsNoOverload(t *testing.T) {
-	l, ttl, left := limit{size: limitFirst}, int64(30_000), int64(29_700)
+	l, ttl, left := admissionLimit{size: limitFirst}, int64(30_000), int64(29_700)
 	l.noteAnswer(0, time.Millisecond, false)
 	l.noteGrant(lease{TTL: &ttl, ExpiresIn: &left})
 	l.noteAnswer(time.Second, 1_950*time.Millisecond, true)
@@ -87,7 +87,7 @@ func TestASlowDiskIsNoOverload(t *testing.T) {
 }
 
 func TestALongerRouteIsNoOverload(t *testing.T) {
-	l := limit{size: limitFirst}
+	l := admissionLimit{size: limitFirst}
 	l.noteAnswer(0, time.Millisecond, false)
 	l.noteAnswer(time.Second, 1_300*time.Millisecond, false)
 	if l.size != limitFirst {
@@ -96,15 +96,15 @@ func TestALongerRouteIsNoOverload(t *testing.T) {
 }
 
 func TestCallersGetPlacesInOrderAndOneThatLeavesTakesNone(t *testing.T) {
-	a, long := &admission{limit: limit{size: 1}}, budget{start: now(), timeout: time.Hour}
+	a, long := &admission{limit: admissionLimit{size: 1}}, budget{start: now(), timeout: time.Hour}
 	first, _ := a.enter(t.Context(), long)
 	cancelled, cancel := context.WithCancel(t.Context())
 	order := make(chan int, 3)
 	for i, ctx := range []context.Context{t.Context(), cancelled, t.Context()} {
 		go func() {
-			ticket, err := a.enter(ctx, long)
+			admitted, err := a.enter(ctx, long)
 			if order <- i; err == nil {
-				ticket.beginWait()
+				admitted.beginWait()
 			}
 		}()
 		for queued := 0; queued <= i; time.Sleep(time.Millisecond) {
@@ -147,7 +147,7 @@ func TestALongLinkGetsMoreRequestsOnlyWithoutLoad(t *testing.T) {
 	} {
 		c := new(Client)
 		c.admission.limit.quickest = example.quickest
-		answered := ticket{admission: &c.admission, hasPlace: true, began: now() - example.last}
+		answered := admittedAcquire{admission: &c.admission, hasPlace: true, began: now() - example.last}
 		answered.noteAnswer(nil)
 		if got := c.requestsAllowed(&lane{underWay: example.underWay}, true); got != example.want {
 			t.Errorf("%v: %d requests", example, got)

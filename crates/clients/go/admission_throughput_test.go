@@ -7,14 +7,14 @@ import (
 )
 
 // move answers each millisecond, under a limit that is multiplied by growth each time.
-func move(p *pace, from, until time.Duration, growth float64) {
+func move(measured *throughput, from, until time.Duration, growth float64) {
 	for at, limit := from, 64.0; at <= until; at, limit = at+time.Millisecond, limit*growth {
-		p.noteAnswer(at+time.Hour, limit)
+		measured.noteAnswer(at+time.Hour, limit)
 	}
 }
 
-func TestACallerIsHopelessOnlyBehindMoreThanASteadyPaceServes(t *testing.T) {
-	var steady, growing, paused pace
+func TestACallerIsHopelessOnlyBehindMoreThanASteadyThroughputServes(t *testing.T) {
+	var steady, growing, paused throughput
 	move(&steady, 0, 2*time.Second, 1)
 	if steady.isHopeless(3_900, 4*time.Second) || !steady.isHopeless(4_100, 4*time.Second) {
 		t.Error("steady:", steady)
@@ -28,7 +28,7 @@ func TestACallerIsHopelessOnlyBehindMoreThanASteadyPaceServes(t *testing.T) {
 }
 
 func TestAHopelessCallerIsTurnedAwayLongBeforeItsDeadline(t *testing.T) {
-	a := &admission{pace: pace{isKnown: true}}
+	a := &admission{throughput: throughput{isKnown: true}}
 	a.queue.PushBack(make(chan struct{}))
 	if _, err := a.enter(t.Context(), budget{start: now(), timeout: time.Hour}); !errors.Is(err, ErrUnavailable) {
 		t.Error(err)

@@ -11,7 +11,7 @@ import (
 // waitersMax is how many callers with the same request may wait at the nodes. Each needs a connection there.
 const waitersMax = 128
 
-// extraWaitersMax is how many callers of a client may wait at the nodes although their line is full.
+// extraWaitersMax is how many callers of a client may wait at the nodes beyond waitersMax.
 const extraWaitersMax = 128
 
 // waiterShards is into how many parts a client splits them, so that the callers of different locks rarely share a mutex.
@@ -48,8 +48,8 @@ func (a *acquisition) waitKey() waitKey {
 	if a.Owner != nil {
 		asked.owner = *a.Owner
 	}
-	if a.due != nil {
-		asked.schedule = a.due.schedule
+	if a.job != nil {
+		asked.schedule = a.job.expression
 	}
 	return waitKey(maphash.Comparable(waitKeySeed, asked))
 }
@@ -120,7 +120,7 @@ func (w *waiters) leave(key waitKey) {
 	}
 }
 
-// extraWaiters lets one caller for each list of holds pass a full line. In the client's queue it would hide a deadlock from
+// extraWaiters lets one caller for each list of holds skip the client's queue. In that queue it would hide a deadlock from
 // the leader. The zero value is empty.
 type extraWaiters struct {
 	mu      sync.Mutex

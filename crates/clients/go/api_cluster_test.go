@@ -83,7 +83,7 @@ func TestPausedJobSaysWhy(t *testing.T) {
 		t.Errorf("got %+v", err)
 	}
 	pause := request{"/v1/admin/jobs/pause", object{"name": name, "reason": "a migration"}, decode[live]}
-	if _, err := client.tries(pause, client.budget(0)).call(t.Context()); err != nil {
+	if _, err := client.newRetryLoop(pause, client.budget(0)).call(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	err := job.Run(t.Context(), name, Options{}, noWork)

@@ -94,11 +94,11 @@ func (t Terms) acquisition(name string, options Options) (*acquisition, error) {
 	if err := t.check(options); err != nil {
 		return nil, err
 	}
-	due, err := t.due(options)
+	job, err := t.jobTerms(options)
 	if err != nil {
 		return nil, err
 	}
-	body := &acquisition{Name: name, Also: t.Also, Limit: t.Limit, Permits: t.Permits, due: due}
+	body := &acquisition{Name: name, Also: t.Also, Limit: t.Limit, Permits: t.Permits, job: job}
 	body.Labels, body.UnlessDone = options.Labels, options.UnlessDone
 	body.TTL, body.Delay = milliseconds(options.TTL), milliseconds(options.Delay)
 	body.givenTTL = options.TTL

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// leftovers cancels the copies of an acquire, so that they leave no lock behind that no caller knows of.
-type leftovers struct {
-	tries          *tries
+// cleanupCancel cancels the copies of an acquire, so that they leave no lock behind that no caller knows of.
+type cleanupCancel struct {
+	loop           *retryLoop
 	body           acquisition
 	kept           uint64 // the fence of the grant that the caller gets, or 0
 	hasUnusedGrant bool   // a copy was granted too late for the caller
@@ -16,49 +16,49 @@ type leftovers struct {
 
 // cleanUp takes over the tries of an acquire, and goes on in the background. If a copy may get the lock, it waits for up to
 // within, since the program may be about to exit.
-func (l *leftovers) cleanUp(within time.Duration) {
-	isUrgent := l.needsCancel()
-	if !isUrgent && len(l.tries.open) == 0 {
+func (cc *cleanupCancel) cleanUp(within time.Duration) {
+	isUrgent := cc.needsCancel()
+	if !isUrgent && len(cc.loop.open) == 0 {
 		return
 	}
-	for _, open := range l.tries.open {
+	for _, open := range cc.loop.open {
 		open.close()
 	}
-	ctx := l.tries.client.background.context()
+	ctx := cc.loop.client.background.context()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		l.run(ctx)
+		cc.run(ctx)
 	}()
 	if isUrgent {
 		await(done, within)
 	}
 }
 
-func (l *leftovers) needsCancel() bool {
-	return l.hasUnusedGrant || l.tries.hasPlace || l.tries.mayHaveTakenEffect()
+func (cc *cleanupCancel) needsCancel() bool {
+	return cc.hasUnusedGrant || cc.loop.hasPlace || cc.loop.mayHaveTakenEffect()
 }
 
 // isClean says whether the copies of an acquire need no clean-up after a grant that came in time.
-func (t *tries) isClean() bool { return len(t.open) == 0 && !t.hasPlace && !t.unsure }
+func (l *retryLoop) isClean() bool { return len(l.open) == 0 && !l.hasPlace && !l.unsure }
 
-func (l *leftovers) run(ctx context.Context) {
-	defer l.tries.closeAll()
+func (cc *cleanupCancel) run(ctx context.Context) {
+	defer cc.loop.closeAll()
 	// A copy may have left just before it was closed.
-	for len(l.tries.open) > 0 && !l.needsCancel() {
-		ended := <-l.tries.ended
-		l.tries.remove(ended)
-		_, l.hasUnusedGrant = ended.answer.(grant)
+	for len(cc.loop.open) > 0 && !cc.needsCancel() {
+		ended := <-cc.loop.ended
+		cc.loop.remove(ended)
+		_, cc.hasUnusedGrant = ended.answer.(grant)
 	}
-	if !l.needsCancel() {
+	if !cc.needsCancel() {
 		return
 	}
-	c := l.tries.client
-	cancel := request{path: cancelPath, body: cancellation{&l.body, l.kept}, decode: decode[cancelled]}
-	t := c.tries(cancel, c.budget(0))
-	t.mayCombine = true
-	t.patience = c.nodes.cleanUpTime() / 2 // A second node is asked while the caller still waits.
-	if _, err := t.call(ctx); ctx.Err() == nil && errors.Is(err, ErrUnavailable) {
-		c.chores.add(c, cancel)
+	c := cc.loop.client
+	cancel := request{path: cancelPath, body: cancellation{&cc.body, cc.kept}, decode: decode[cancelled]}
+	loop := c.newRetryLoop(cancel, c.budget(0))
+	loop.mayCombine = true
+	loop.hedgeDelay = c.nodes.cleanUpTime() / 2 // A second node is asked while the caller still waits.
+	if _, err := loop.call(ctx); ctx.Err() == nil && errors.Is(err, ErrUnavailable) {
+		c.cleanupQueue.add(c, cancel)
 	}
 }

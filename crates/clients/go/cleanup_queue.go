@@ -8,64 +8,65 @@ import (
 )
 
 const (
-	choresMax       = 10_000
-	choresAtOnceMax = 8
-	// choreTurn is how long a chore is tried before it makes room for the next one.
-	choreTurn = 30 * time.Second
-	// choreAgeMax is far above the usual TTL, because no lock expires during an outage.
-	choreAgeMax = time.Hour
+	cleanupTasksMax   = 10_000
+	cleanupWorkersMax = 8
+	// cleanupTurn is how long a task is tried before it makes room for the next one.
+	cleanupTurn = 30 * time.Second
+	// cleanupTaskAgeMax is far above the usual TTL, because no lock expires during an outage.
+	cleanupTaskAgeMax = time.Hour
 )
 
-// chores are the releases and cancels that no node has answered, and that no caller waits for. They are repeated in the
-// background. A chore that is dropped leaves its lock to expire.
-type chores struct {
+// cleanupQueue repeats releases and cancels in the background, if no node has answered them and no caller waits for them.
+// If it drops a task, that lock expires.
+type cleanupQueue struct {
 	mu      sync.Mutex
-	queue   []chore // the next one first
+	tasks   []cleanupTask // the next one first
 	workers int
 }
 
-type chore struct {
+// cleanupTask is one release or cancel.
+type cleanupTask struct {
 	request
 	since time.Duration
 	ctx   context.Context // Close ends it.
 }
 
-func (all *chores) add(c *Client, r request) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if len(all.queue) >= choresMax {
+func (q *cleanupQueue) add(c *Client, r request) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.tasks) >= cleanupTasksMax {
 		return
 	}
-	all.queue = append(all.queue, chore{r, now(), c.background.context()})
-	if all.workers < choresAtOnceMax {
-		all.workers++
-		go all.work(c)
+	q.tasks = append(q.tasks, cleanupTask{r, now(), c.background.context()})
+	if q.workers < cleanupWorkersMax {
+		q.workers++
+		go q.work(c)
 	}
 }
 
-func (all *chores) work(c *Client) {
-	for next := all.swap(nil); next != nil; next = all.swap(next) {
-		t := c.tries(next.request, budget{start: now(), timeout: choreTurn})
-		t.hasLock, t.mayCombine = true, true
-		if _, err := t.call(next.ctx); !errors.Is(err, ErrUnavailable) {
+func (q *cleanupQueue) work(c *Client) {
+	for next := q.swap(nil); next != nil; next = q.swap(next) {
+		loop := c.newRetryLoop(next.request, budget{start: now(), timeout: cleanupTurn})
+		loop.hasLock, loop.mayCombine = true, true
+		if _, err := loop.call(next.ctx); !errors.Is(err, ErrUnavailable) {
 			next = nil
 		}
 	}
 }
 
-// swap puts an unfinished chore, if any, at the end of the queue, and takes the next one. If it returns nil, the worker ends.
-func (all *chores) swap(unfinished *chore) *chore {
-	all.mu.Lock()
-	defer all.mu.Unlock()
+// swap puts an unfinished task, if any, at the end of the queue, and takes the next one. If it returns nil, the worker ends.
+func (q *cleanupQueue) swap(unfinished *cleanupTask) *cleanupTask {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	if unfinished != nil {
-		all.queue = append(all.queue, *unfinished)
+		q.tasks = append(q.tasks, *unfinished)
 	}
-	for len(all.queue) > 0 {
-		next := all.queue[0]
-		if all.queue[0], all.queue = (chore{}), all.queue[1:]; isWithin(next.since, choreAgeMax) {
+	for len(q.tasks) > 0 {
+		next := q.tasks[0]
+		if q.tasks[0], q.tasks = (cleanupTask{}), q.tasks[1:]; isWithin(next.since, cleanupTaskAgeMax) {
 			return &next
 		}
 	}
-	all.workers--
+	q.workers--
 	return nil
 }

@@ -62,7 +62,7 @@ func (c *Client) newHold(ctx context.Context, asked *acquisition, granted *grant
 	body := asked.narrowedTo(*granted)
 	h := &hold{client: c, name: body.Name, token: granted.Token, fence: granted.Fence, granted: now()}
 	h.also, h.isExclusive = body.Also, body.Mode == "" && body.Limit == 0
-	h.isScheduled = body.due != nil
+	h.isScheduled = body.job != nil
 	h.isBlock = body.purpose == forBlock
 	// The grant of an owner may have the longer TTL of an earlier acquire.
 	h.ttl = time.Duration(min(*granted.TTL, cmp.Or(body.TTL, defaultTTL.Milliseconds()))) * time.Millisecond
@@ -196,7 +196,7 @@ func (h *hold) releaseLater(result string, err error) {
 	case lost != "" || !errors.Is(err, ErrUnavailable):
 		return
 	}
-	h.client.chores.add(h.client, h.releaseWith(result))
+	h.client.cleanupQueue.add(h.client, h.releaseWith(result))
 }
 
 // end calls how, unless the lock has ended already.

@@ -23,7 +23,7 @@ func (c *Client) checkKeep(ctx context.Context, name string, keep time.Duration,
 		return nil
 	}
 	body := byToken{name: name, token: strings.Repeat("0", 32), ttlMS: milliseconds(keep), done: true}
-	_, err := c.tries(renewRequest(body), b).call(ctx)
+	_, err := c.newRetryLoop(renewRequest(body), b).call(ctx)
 	var refused *Error
 	switch {
 	case !errors.As(err, &refused), refused.Kind == ErrUnavailable:

@@ -204,7 +204,7 @@ func TestNothingStaysInTheRegistry(t *testing.T) {
 		r := &processRegistry
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return len(r.tenures["registered"]) + len(r.owned[t.Name()]) + len(r.acquires[t.Name()]) + len(r.releases[t.Name()])
+		return len(r.entries["registered"]) + len(r.owned[t.Name()]) + len(r.acquires[t.Name()]) + len(r.releases[t.Name()])
 	}
 	for name, end := range map[string]func(*Lock){
 		"release":    func(l *Lock) { l.Release() },

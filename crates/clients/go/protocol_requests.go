@@ -87,9 +87,9 @@ type acquisition struct {
 	Metadata   string            // all labels in JSON, or empty to send none
 	UnlessDone bool
 	Wait       int64
-	Continued  bool   // The caller asks again at once if the wait ends.
-	RequestID  string // The same request again gets the same grant.
-	due        *due   // nil without a schedule
+	Continued  bool      // The caller asks again at once if the wait ends.
+	RequestID  string    // The same request again gets the same grant.
+	job        *jobTerms // nil without a schedule
 
 	holds    callerHolds // empty without a wait
 	purpose  purpose
@@ -162,9 +162,9 @@ func (a *acquisition) appendJSON(text []byte) []byte {
 	}
 	text = strconv.AppendInt(append(text, `,"queued_ms":`...), a.queuedMS(), 10)
 	text = appendString(append(text, `,"request_id":`...), a.RequestID)
-	if a.due != nil {
-		text = a.due.appendFields(text)
-		text = appendStringIfAny(text, `,"at":`, a.due.at)
+	if a.job != nil {
+		text = a.job.appendFields(text)
+		text = appendStringIfAny(text, `,"at":`, a.job.at)
 	}
 	return append(text, '}')
 }
@@ -183,7 +183,7 @@ func (c cancellation) appendJSON(text []byte) []byte {
 // declaration is the body of a request that declares a job.
 type declaration struct {
 	name string
-	timetable
+	cronSchedule
 	overdueAfterMS int64 // 0 means the default of the nodes
 }
 
@@ -192,23 +192,23 @@ func (d declaration) appendJSON(text []byte) []byte {
 	return append(appendNumberIfAny(text, `,"overdue_after_ms":`, d.overdueAfterMS), '}')
 }
 
-// timetable says when the periods of a job begin.
-type timetable struct {
-	schedule string
-	zone     zone
+// cronSchedule says when the periods of a job begin.
+type cronSchedule struct {
+	expression string
+	zone       zone
 }
 
-func (t timetable) appendFields(text []byte) []byte {
-	text = appendStringIfAny(text, `,"schedule":`, t.schedule)
-	text = appendStringIfAny(text, `,"zone":`, t.zone.name)
-	return appendStringIfAny(text, `,"zone_rule":`, t.zone.rule)
+func (s cronSchedule) appendFields(text []byte) []byte {
+	text = appendStringIfAny(text, `,"schedule":`, s.expression)
+	text = appendStringIfAny(text, `,"zone":`, s.zone.name)
+	return appendStringIfAny(text, `,"zone_rule":`, s.zone.rule)
 }
 
 // hasZoneRule says whether a body has the field zone_rule.
 func hasZoneRule(body payload) bool {
 	switch body := body.(type) {
 	case *acquisition:
-		return body.due != nil && body.due.zone.rule != ""
+		return body.job != nil && body.job.zone.rule != ""
 	case declaration:
 		return body.zone.rule != ""
 	}
@@ -222,8 +222,8 @@ func withoutZoneRule(body payload) payload {
 		return job
 	}
 	asked := *body.(*acquisition)
-	due := *asked.due
-	due.zone.rule, asked.due = "", &due
+	job := *asked.job
+	job.zone.rule, asked.job = "", &job
 	return &asked
 }
 

@@ -81,7 +81,7 @@ func TestAcquireIsEncodedAsByEncodingJSON(t *testing.T) {
 			[]byte(a.Metadata), a.UnlessDone, a.Wait, 0, a.RequestID, "", "", "", ""}
 		if oneOf(d, true, false) {
 			fields.Schedule, fields.Zone, fields.ZoneRule, fields.At = d.text(), d.text(), d.text(), d.text()
-			a.due = &due{timetable: timetable{fields.Schedule, zone{fields.Zone, fields.ZoneRule}}, at: fields.At}
+			a.job = &jobTerms{cronSchedule: cronSchedule{fields.Schedule, zone{fields.Zone, fields.ZoneRule}}, at: fields.At}
 		}
 		if len(a.Also) > 0 {
 			fields.Name, fields.Names = nil, a.names()

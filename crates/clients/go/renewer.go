@@ -11,8 +11,8 @@ import (
 
 const (
 	renewalsAtOnceMax = 32
-	// briskMax is how many renewals are brisk at a time, since each of their tries takes a file descriptor.
-	briskMax = 8
+	// eagerRenewalsMax is how many renewals may hedge eagerly at a time, since each of their tries takes a file descriptor.
+	eagerRenewalsMax = 8
 	// warningGap is the shortest time between two warnings about failing renewals, however many locks there are.
 	warningGap = 10 * time.Second
 )
@@ -24,18 +24,18 @@ type renewer struct {
 	client *Client
 
 	mu sync.Mutex
-	schedule
-	timer     *time.Timer   // of the next step, or nil without locks
-	stepAt    time.Duration // when the timer fires at the latest
-	inFlight  int
-	scoutedAt time.Duration
-	trouble   string // of any renewal since the last success
-	warnedAt  time.Duration
-	losses    []*hold // that are not reported yet
+	renewerQueue
+	timer    *time.Timer   // of the next step, or nil without locks
+	stepAt   time.Duration // when the timer fires at the latest
+	inFlight int
+	probedAt time.Duration
+	trouble  string // of any renewal since the last success
+	warnedAt time.Duration
+	losses   []*hold // that are not reported yet
 }
 
 func newRenewer(c *Client) *renewer {
-	return &renewer{client: c, schedule: newSchedule()}
+	return &renewer{client: c, renewerQueue: newRenewerQueue()}
 }
 
 // add renews a hold from now on.
@@ -117,21 +117,21 @@ func (r *renewer) step() {
 		}
 		var ctx context.Context
 		ctx, h.stopRenewal = context.WithCancel(context.Background())
-		go r.renew(ctx, h, grace<<min(h.failedTurns, 2), h.failedNode, r.inFlight < briskMax)
+		go r.renew(ctx, h, grace<<min(h.failedTurns, 2), h.failedNode, r.inFlight < eagerRenewalsMax)
 	}
 	r.planStep(r.nextStep())
 }
 
 // renew renews one hold. After its turn the hold goes to the back of the queue, so that stuck renewals make room for
 // others. The next turn is longer, in case the link is only slow. failedNode, if any, is asked last.
-func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failedNode *node, mayBeBrisk bool) {
-	t := h.whileHeld(renewRequest(h.renewalBody()), turn)
-	t.isBrisk = mayBeBrisk && len(r.client.nodes.given) == 1
+func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failedNode *node, mayHedgeEagerly bool) {
+	loop := h.whileHeld(renewRequest(h.renewalBody()), turn)
+	loop.hedgesEagerly = mayHedgeEagerly && len(r.client.nodes.given) == 1
 	if failedNode != nil {
-		t.visit(failedNode).startedAt = t.start
+		loop.stateOf(failedNode).startedAt = loop.start
 	}
-	t.onTrouble = func(report string) { r.noteTrouble(h, report, now()-t.start >= t.patience) }
-	won, err := t.call(ctx)
+	loop.onTrouble = func(report string) { r.noteTrouble(h, report, now()-loop.start >= loop.hedgeDelay) }
+	won, err := loop.call(ctx)
 	var refused *Error
 	if errors.As(err, &refused) && refused.Kind != ErrUnavailable && lostReasonOf(err) == "" {
 		if refused.Code == "invalid_ttl" {
@@ -154,7 +154,7 @@ func (r *renewer) renew(ctx context.Context, h *hold, turn time.Duration, failed
 		r.loseByRefusal(h, err)
 	default:
 		h.failedTurns++
-		r.retryAlone(h, max(now(), t.start+h.patience()))
+		r.retryAlone(h, max(now(), loop.start+h.hedgeDelay()))
 	}
 }
 
@@ -193,7 +193,7 @@ func (r *renewer) noteRenewal(h *hold, deadline, sent time.Duration) {
 	if h.stopRenewal != nil {
 		h.stopRenewal()
 	}
-	r.prolong(h, deadline, sent+h.patience())
+	r.prolong(h, deadline, sent+h.hedgeDelay())
 }
 
 // prolong sets a later deadline, and plans the next renewal.

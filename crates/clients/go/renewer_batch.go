@@ -13,15 +13,15 @@ import (
 // renewalBatch is one try of several renewals. If it fails or is overdue, they go to the next node in another batch. They go
 // alone only if no node that works takes batches, or if their own answer calls for it.
 //
-// Single calls can't renew very many locks in time. So while no node takes batches and a whole one is ready, a scout is
-// sent now and then all the same. Its answer ends the node's pause.
+// Single calls can't renew very many locks in time. So while no node takes batches and a whole one is ready, one is still
+// sent now and then, as a probe. Its answer ends the node's pause.
 type renewalBatch struct {
 	batch
-	renewals []renewal
-	patience time.Duration
-	dueAt    time.Duration // of the first hold
-	isScout  bool
-	isBlamed bool // It has failed through the fault of its node.
+	renewals   []renewal
+	hedgeDelay time.Duration
+	dueAt      time.Duration // of the first hold
+	isProbe    bool
+	isBlamed   bool // It has failed through the fault of its node.
 }
 
 // renewal is a hold in a batch.
@@ -49,18 +49,19 @@ func (r *renewer) takeBatch(due *hold, at time.Duration) *renewalBatch {
 		return nil
 	}
 	n := r.client.nodes.forBatch()
-	isScout := !n.takesRenewalBatches()
-	if isScout {
-		if r.ready.len < batchOperationsMax || isWithin(r.scoutedAt, due.patience()) {
+	isProbe := !n.takesRenewalBatches()
+	if isProbe {
+		if r.ready.len < batchOperationsMax || isWithin(r.probedAt, due.hedgeDelay()) {
 			return nil
 		}
-		r.scoutedAt = at
+		r.probedAt = at
 	}
-	b := &renewalBatch{batch: batch{node: n, key: r.client.keys.get()}, patience: Forever, dueAt: due.renewAt(), isScout: isScout}
+	b := &renewalBatch{batch: batch{node: n, key: r.client.credentials.get()},
+		hedgeDelay: Forever, dueAt: due.renewAt(), isProbe: isProbe}
 	b.renewals = make([]renewal, 0, min(1+r.ready.len+r.dueSoon.len, batchOperationsMax))
 	for h := due; h != nil && b.add(renewPath, (*renewalBody)(h)); h = r.companion(at) {
 		h.unplan()
-		b.renewals, b.patience = append(b.renewals, renewal{hold: h, successes: h.successes}), min(b.patience, h.patience())
+		b.renewals, b.hedgeDelay = append(b.renewals, renewal{hold: h, successes: h.successes}), min(b.hedgeDelay, h.hedgeDelay())
 	}
 	return b
 }
@@ -74,17 +75,17 @@ func (r *renewer) renewTogether(b *renewalBatch) {
 		b.node.avoid(started)
 		b.isBlamed = true
 		r.client.logLater(slog.LevelDebug, "a batch of renewals was not decided", "node", b.node.address, "trouble", trouble)
-		r.noteTrouble(h, b.node.address+": "+trouble, now()-min(started, b.dueAt) >= b.patience)
+		r.noteTrouble(h, b.node.address+": "+trouble, now()-min(started, b.dueAt) >= b.hedgeDelay)
 		r.verifyHint()
 	}
-	whole := r.client.sendRenewals(ctx, &b.batch, b.patience, func(open context.Context, silence time.Duration) {
+	whole := r.client.sendRenewals(ctx, &b.batch, b.hedgeDelay, func(open context.Context, silence time.Duration) {
 		blame(b.renewals[0].hold, fmt.Sprintf("no answer within %v", silence.Round(time.Millisecond)))
 		// If the node answers other batches, something may swallow just this one.
-		isOvertaken := b.node.hasOvertaken(started, b.patience)
+		isOvertaken := b.node.hasOvertaken(started, b.hedgeDelay)
 		r.handOver(b, func(m *renewal) bool { return !isOvertaken || !m.hold.isOnLastTries() })
 		isHandedOver = true
 		// It stays open for a while even if no hold needs it, to learn whether the node answers batches.
-		for sleep(open, max(started+grace-now(), b.patience)) == nil && r.needs(b) {
+		for sleep(open, max(started+grace-now(), b.hedgeDelay)) == nil && r.needs(b) {
 		}
 		cancel(errClosed)
 	})
@@ -166,7 +167,7 @@ func (r *renewer) settle(b *renewalBatch, sent time.Duration) (undecided *renewa
 func (r *renewer) handOver(b *renewalBatch, mayBatch func(*renewal) bool) {
 	var nextBatchAt time.Duration
 	if next := r.client.nodes.forBatch(); next.takesRenewalBatches() && !next.seemsToWork() { // All addresses have just failed.
-		nextBatchAt = next.history().failedAt + b.patience/2
+		nextBatchAt = next.history().failedAt + b.hedgeDelay/2
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -177,7 +178,7 @@ func (r *renewer) handOver(b *renewalBatch, mayBatch func(*renewal) bool) {
 		if !m.isNeeded() {
 			continue
 		}
-		if !b.isScout && mayBatch(m) {
+		if !b.isProbe && mayBatch(m) {
 			r.retry(m.hold, max(at, nextBatchAt))
 			pause = nextBatchAt - at
 		} else {

@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// queue is a list of holds, each with a moment. The earliest comes first.
+// holdHeap is a priority queue of holds, each with a moment. The earliest comes first.
 //
 // The holds of one batch get the same moments, one after the other. So the heap has runs of such holds, and stays small.
-type queue struct {
-	link   int // which of a hold's links it uses. Of the queues with one link, a hold is in at most one.
+type holdHeap struct {
+	link   int // which of a hold's links it uses. Of the heaps with one link, a hold is in at most one.
 	runs   runs
 	newest *run // or nil
 	len    int
@@ -24,45 +24,45 @@ const (
 
 // run is a list of holds with the same moment. It is never empty.
 type run struct {
-	queue       *queue
+	heap        *holdHeap
 	at          time.Duration
 	first, last *hold
 	index       int // in the heap
 }
 
-// link is the place of a hold in a queue. It is zero if the hold has none.
+// link is the place of a hold in a heap. It is zero if the hold has none.
 type link struct {
 	run            *run
 	previous, next *hold
 }
 
 // set adds a hold, or moves it to another moment.
-func (q *queue) set(h *hold, at time.Duration) {
-	h.unlink(q.link)
-	if q.newest == nil || q.newest.at != at {
-		q.newest = &run{queue: q, at: at, first: h}
-		heap.Push(&q.runs, q.newest)
+func (hh *holdHeap) set(h *hold, at time.Duration) {
+	h.unlink(hh.link)
+	if hh.newest == nil || hh.newest.at != at {
+		hh.newest = &run{heap: hh, at: at, first: h}
+		heap.Push(&hh.runs, hh.newest)
 	} else {
-		q.newest.last.links[q.link].next = h
+		hh.newest.last.links[hh.link].next = h
 	}
-	h.links[q.link], q.newest.last = link{run: q.newest, previous: q.newest.last}, h
-	q.len++
+	h.links[hh.link], hh.newest.last = link{run: hh.newest, previous: hh.newest.last}, h
+	hh.len++
 }
 
-// earliest returns the first moment, or Forever if the queue is empty.
-func (q *queue) earliest() time.Duration {
-	if len(q.runs) == 0 {
+// earliest returns the first moment, or Forever if the heap is empty.
+func (hh *holdHeap) earliest() time.Duration {
+	if len(hh.runs) == 0 {
 		return Forever
 	}
-	return q.runs[0].at
+	return hh.runs[0].at
 }
 
-// first returns the first hold. The queue must not be empty.
-func (q *queue) first() *hold { return q.runs[0].first }
+// first returns the first hold. The heap must not be empty.
+func (hh *holdHeap) first() *hold { return hh.runs[0].first }
 
 func (h *hold) isLinked(which int) bool { return h.links[which].run != nil }
 
-// unlink takes a hold out of the queue that uses this link, if any.
+// unlink takes a hold out of the heap that uses this link, if any.
 func (h *hold) unlink(which int) {
 	l := h.links[which]
 	if l.run == nil {
@@ -79,11 +79,11 @@ func (h *hold) unlink(which int) {
 	} else {
 		l.next.links[which].previous = l.previous
 	}
-	q := l.run.queue
-	if q.len--; l.run.first == nil {
-		heap.Remove(&q.runs, l.run.index)
-		if q.newest == l.run {
-			q.newest = nil
+	hh := l.run.heap
+	if hh.len--; l.run.first == nil {
+		heap.Remove(&hh.runs, l.run.index)
+		if hh.newest == l.run {
+			hh.newest = nil
 		}
 	}
 }

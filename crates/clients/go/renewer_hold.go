@@ -13,8 +13,8 @@ type hold struct {
 	name, token string
 	also        []string // the further names
 	claim       claim
-	tenure      *tenure // set by the registry
-	outer       *hold   // the one in whose context it was taken, or nil
+	entry       *tokenEntry // set by the registry
+	outer       *hold       // the one in whose context it was taken, or nil
 	isExclusive bool
 	isScheduled bool
 	isBlock     bool // It lasts until the work of Run or the like returns.
@@ -45,8 +45,8 @@ func (h *hold) isHeld() bool {
 	return validFor > 0
 }
 
-// patience is after how much silence another node is asked.
-func (h *hold) patience() time.Duration { return max(min(time.Second, h.ttl/8), 10*time.Millisecond) }
+// hedgeDelay is how long a request may go unanswered before a copy is sent to another node.
+func (h *hold) hedgeDelay() time.Duration { return max(min(time.Second, h.ttl/8), 10*time.Millisecond) }
 
 // renewAt is when a quarter of the TTL is over. It needs the mutex of the renewer.
 func (h *hold) renewAt() time.Duration { return h.deadline - h.ttl/4*3 }
@@ -59,11 +59,11 @@ func (h *hold) renewalBody() byToken {
 	return body
 }
 
-// whileHeld returns the tries of a holder's request, which go on for the given time whatever answers.
-func (h *hold) whileHeld(r request, within time.Duration) *tries {
-	t := h.client.tries(r, budget{start: now(), timeout: within})
-	t.patience, t.hasLock = h.patience(), true
-	return t
+// whileHeld returns the retry loop of a holder's request, which goes on for the given time whatever answers.
+func (h *hold) whileHeld(r request, within time.Duration) *retryLoop {
+	loop := h.client.newRetryLoop(r, budget{start: now(), timeout: within})
+	loop.hedgeDelay, loop.hasLock = h.hedgeDelay(), true
+	return loop
 }
 
 // lostReasonOf says whether the error of a renewal means that the lock is lost.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// busyTurnsMax is how many times its patience a batch of renewals may take at a node that is busy with earlier ones.
+// busyTurnsMax is how many hedge delays a batch of renewals may take at a node that is busy with earlier ones.
 const busyTurnsMax = 3
 
 // renewalHealth is how batches of renewals have fared at a node. Its moments are on the clock of now, and 0 means never.
@@ -27,26 +27,26 @@ func (n *node) takesRenewalBatches() bool {
 }
 
 // hasOvertaken says whether the node has answered a batch of renewals that was sent well after this moment.
-func (n *node) hasOvertaken(sent, patience time.Duration) bool {
-	return n.history().renewals.provenAt > sent+patience/2
+func (n *node) hasOvertaken(sent, hedgeDelay time.Duration) bool {
+	return n.history().renewals.provenAt > sent+hedgeDelay/2
 }
 
 // isBusy says whether a batch of renewals that was sent at this moment only waits for its turn. A copy would then make
 // the queue longer, at whichever node.
-func (n *node) isBusy(sent, patience time.Duration) bool {
-	return isWithin(sent, busyTurnsMax*patience) && isWithin(n.history().renewals.answeredAt, patience) &&
-		!n.hasOvertaken(sent, patience)
+func (n *node) isBusy(sent, hedgeDelay time.Duration) bool {
+	return isWithin(sent, busyTurnsMax*hedgeDelay) && isWithin(n.history().renewals.answeredAt, hedgeDelay) &&
+		!n.hasOvertaken(sent, hedgeDelay)
 }
 
-// sendRenewals is sendBatch for renewals. After a silence as long as patience the batch is overdue, unless its node is busy.
+// sendRenewals is sendBatch for renewals. After a silence as long as hedgeDelay the batch is overdue, unless its node is busy.
 // onOverdue is called then, with a context that ends with the request, and sendRenewals waits for it.
-func (c *Client) sendRenewals(ctx context.Context, b *batch, patience time.Duration,
+func (c *Client) sendRenewals(ctx context.Context, b *batch, hedgeDelay time.Duration,
 	onOverdue func(open context.Context, silence time.Duration)) *exchange {
 	open, end := context.WithCancel(ctx)
 	sent, overdueAt := now(), make(chan time.Duration, 1)
-	watch := time.AfterFunc(patience, func() {
+	watch := time.AfterFunc(hedgeDelay, func() {
 		defer close(overdueAt)
-		for b.node.isBusy(sent, patience) && sleep(open, patience) == nil {
+		for b.node.isBusy(sent, hedgeDelay) && sleep(open, hedgeDelay) == nil {
 		}
 		if open.Err() == nil {
 			at := now()

@@ -13,7 +13,7 @@ import (
 )
 
 func TestSlowBatchWaitsOnlyAtANodeThatAnswersEarlierOnes(t *testing.T) {
-	const patience = time.Hour
+	const hedgeDelay = time.Hour
 	at := now()
 	for name, test := range map[string]struct {
 		sent   time.Duration
@@ -21,11 +21,11 @@ func TestSlowBatchWaitsOnlyAtANodeThatAnswersEarlierOnes(t *testing.T) {
 		isBusy bool
 	}{
 		"earlier ones are answered": {at, renewalHealth{answeredAt: at, provenAt: at}, true},
-		"none is":                   {at, renewalHealth{answeredAt: at - patience, provenAt: at}, false},
-		"a later one is":            {at, renewalHealth{answeredAt: at, provenAt: at + patience}, false},
-		"it takes too long":         {at - 3*patience, renewalHealth{answeredAt: at, provenAt: at - 3*patience}, false},
+		"none is":                   {at, renewalHealth{answeredAt: at - hedgeDelay, provenAt: at}, false},
+		"a later one is":            {at, renewalHealth{answeredAt: at, provenAt: at + hedgeDelay}, false},
+		"it takes too long":         {at - 3*hedgeDelay, renewalHealth{answeredAt: at, provenAt: at - 3*hedgeDelay}, false},
 	} {
-		if n := (&node{health: health{renewals: test.health}}); n.isBusy(test.sent, patience) != test.isBusy {
+		if n := (&node{health: health{renewals: test.health}}); n.isBusy(test.sent, hedgeDelay) != test.isBusy {
 			t.Error(name)
 		}
 	}

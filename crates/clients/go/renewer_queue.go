@@ -2,36 +2,37 @@ package lockstead
 
 import "time"
 
-// schedule says which holds to renew next. It reads no clock, and the mutex of the renewer guards it.
+// renewerQueue says which holds to renew next. It reads no clock, and the mutex of the renewer guards it.
 //
 // A hold is in due until its time has come, and then in ready or readyAlone until a request has room for it. Those are
 // ordered by deadline, so that a backlog delays the holds that can best afford it.
-type schedule struct {
-	deadlines  queue // all holds
-	due        queue
-	dueSoon    queue // those of due that may go in a batch, by the time from which they may
-	ready      queue
-	readyAlone queue
+type renewerQueue struct {
+	deadlines  holdHeap // all holds
+	due        holdHeap
+	dueSoon    holdHeap // those of due that may go in a batch, by the time from which they may
+	ready      holdHeap
+	readyAlone holdHeap
 	calendars  calendars
 }
 
-func newSchedule() schedule {
-	due := queue{link: dueLink}
-	return schedule{deadlines: queue{link: deadlineLink}, due: due, dueSoon: queue{link: dueSoonLink}, ready: due, readyAlone: due}
+func newRenewerQueue() renewerQueue {
+	due := holdHeap{link: dueLink}
+	return renewerQueue{deadlines: holdHeap{link: deadlineLink}, dueSoon: holdHeap{link: dueSoonLink},
+		due: due, ready: due, readyAlone: due}
 }
 
 // setDeadline adds a hold, or gives it another deadline.
-func (s *schedule) setDeadline(h *hold, deadline time.Duration) {
+func (q *renewerQueue) setDeadline(h *hold, deadline time.Duration) {
 	if !h.isLinked(deadlineLink) {
-		s.calendars.of(h.ttl).count(h.ttl, 1)
+		q.calendars.of(h.ttl).count(h.ttl, 1)
 	}
 	h.deadline = deadline
-	s.deadlines.set(h, deadline)
+	q.deadlines.set(h, deadline)
 }
 
-func (s *schedule) delete(h *hold) {
+func (q *renewerQueue) delete(h *hold) {
 	if h.isLinked(deadlineLink) {
-		s.calendars.of(h.ttl).count(h.ttl, -1)
+		q.calendars.of(h.ttl).count(h.ttl, -1)
 	}
 	h.deadline = 0
 	h.unlink(deadlineLink)
@@ -41,26 +42,26 @@ func (s *schedule) delete(h *hold) {
 // plan sets the next renewal. It is due when a quarter of the TTL is over, or up to an eighth earlier if that time is
 // crowded, but not before notBefore. It may join a batch a little earlier still, so that locks that were taken at different
 // times get into step.
-func (s *schedule) plan(h *hold, notBefore time.Duration) {
+func (q *renewerQueue) plan(h *hold, notBefore time.Duration) {
 	h.unplan()
 	var dueAt time.Duration
-	dueAt, h.slot = s.calendars.of(h.ttl).book(h.ttl, max(h.renewAt()-h.ttl/8, notBefore), max(h.renewAt(), notBefore))
-	s.due.set(h, dueAt)
-	s.dueSoon.set(h, dueAt-h.ttl/32)
+	dueAt, h.slot = q.calendars.of(h.ttl).book(h.ttl, max(h.renewAt()-h.ttl/8, notBefore), max(h.renewAt(), notBefore))
+	q.due.set(h, dueAt)
+	q.dueSoon.set(h, dueAt-h.ttl/32)
 }
 
 // retry plans another try, which may go in a batch.
-func (s *schedule) retry(h *hold, at time.Duration) {
-	s.retryAlone(h, at)
-	s.dueSoon.set(h, at)
+func (q *renewerQueue) retry(h *hold, at time.Duration) {
+	q.retryAlone(h, at)
+	q.dueSoon.set(h, at)
 }
 
-func (s *schedule) retryAlone(h *hold, at time.Duration) {
+func (q *renewerQueue) retryAlone(h *hold, at time.Duration) {
 	h.unplan()
-	s.due.set(h, at)
+	q.due.set(h, at)
 }
 
-// unplan takes a hold out of all queues but deadlines.
+// unplan takes a hold out of all heaps but deadlines.
 func (h *hold) unplan() {
 	h.unlink(dueLink)
 	h.unlink(dueSoonLink)
@@ -71,11 +72,11 @@ func (h *hold) unplan() {
 }
 
 // advance makes the holds ready that are due at this moment.
-func (s *schedule) advance(at time.Duration) {
-	for s.due.earliest() <= at {
-		h, ready := s.due.first(), &s.readyAlone
+func (q *renewerQueue) advance(at time.Duration) {
+	for q.due.earliest() <= at {
+		h, ready := q.due.first(), &q.readyAlone
 		if h.isLinked(dueSoonLink) {
-			ready = &s.ready
+			ready = &q.ready
 		}
 		h.unplan()
 		if h.failedTurns == 0 {
@@ -87,12 +88,12 @@ func (s *schedule) advance(at time.Duration) {
 }
 
 // takeUrgent takes the most urgent hold that is ready, or returns nil.
-func (s *schedule) takeUrgent() (h *hold, mayBatch bool) {
+func (q *renewerQueue) takeUrgent() (h *hold, mayBatch bool) {
 	switch {
-	case s.readyAlone.earliest() < s.ready.earliest():
-		h = s.readyAlone.first()
-	case s.ready.len > 0:
-		h, mayBatch = s.ready.first(), true
+	case q.readyAlone.earliest() < q.ready.earliest():
+		h = q.readyAlone.first()
+	case q.ready.len > 0:
+		h, mayBatch = q.ready.first(), true
 	default:
 		return nil, false
 	}
@@ -101,11 +102,11 @@ func (s *schedule) takeUrgent() (h *hold, mayBatch bool) {
 }
 
 // companion returns the next hold that may join a batch at this moment, or nil.
-func (s *schedule) companion(at time.Duration) *hold {
-	if s.ready.len > 0 {
-		return s.ready.first()
-	} else if s.dueSoon.earliest() <= at {
-		return s.dueSoon.first()
+func (q *renewerQueue) companion(at time.Duration) *hold {
+	if q.ready.len > 0 {
+		return q.ready.first()
+	} else if q.dueSoon.earliest() <= at {
+		return q.dueSoon.first()
 	}
 	return nil
 }

@@ -11,16 +11,16 @@ const (
 	tick   = 10 * time.Millisecond
 )
 
-// simulation renews the holds of a schedule under a clock of its own. Each batch succeeds at once.
+// simulation renews the holds of a queue under a clock of its own. Each batch succeeds at once.
 type simulation struct {
-	schedule
+	renewerQueue
 	t  *testing.T
 	at time.Duration
 }
 
 func newSimulation(t *testing.T) *simulation {
 	t.Parallel()
-	return &simulation{schedule: newSchedule(), t: t, at: time.Hour}
+	return &simulation{renewerQueue: newRenewerQueue(), t: t, at: time.Hour}
 }
 
 func (s *simulation) take(count int, ttl time.Duration) {
@@ -137,7 +137,7 @@ func TestMostUrgentHoldGoesFirstUnlessItIsStuck(t *testing.T) {
 	}
 }
 
-func TestScheduleKeepsNothingOfDeletedHolds(t *testing.T) {
+func TestQueueKeepsNothingOfDeletedHolds(t *testing.T) {
 	d, s := newDice(), newSimulation(t)
 	holds := make([]hold, 50)
 	for range 5_000 {
@@ -156,13 +156,13 @@ func TestScheduleKeepsNothingOfDeletedHolds(t *testing.T) {
 			}
 		}
 		if s.deadlines.earliest() != earliest || s.deadlines.len != count || s.due.len+s.ready.len != count {
-			t.Fatalf("%d holds from %v on, but the schedule is %+v", count, earliest, s.schedule)
+			t.Fatalf("%d holds from %v on, but the queue is %+v", count, earliest, s.renewerQueue)
 		}
 	}
 	for s.deadlines.len > 0 {
 		s.delete(s.deadlines.first())
 	}
 	if *s.calendars.of(defaultTTL) != (calendar{}) || len(s.due.runs)+len(s.dueSoon.runs)+len(s.ready.runs) > 0 {
-		t.Errorf("%+v is left", s.schedule)
+		t.Errorf("%+v is left", s.renewerQueue)
 	}
 }

@@ -124,42 +124,42 @@ func (all *nodes) passOver(n *node) {
 	}
 }
 
-// place is a node with its rank. Lower ones are asked first.
-type place struct {
+// rankedNode is a node with its rank. Lower ones are asked first.
+type rankedNode struct {
 	node     *node
 	class    int
 	failedAt time.Duration
 }
 
-func comparePlaces(a, b place) int {
+func compareRanks(a, b rankedNode) int {
 	return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.failedAt, b.failedAt))
 }
 
-// appendPlaces appends the place of each address, in the given order and with the hint last.
-func (all *nodes) appendPlaces(places []place) []place {
+// appendRanks appends each address with its rank, in the given order and with the hint last.
+func (all *nodes) appendRanks(ranks []rankedNode) []rankedNode {
 	all.mu.Lock()
 	leader := all.leader
 	all.mu.Unlock()
 	for _, n := range all.given {
-		places = append(places, n.place(leader))
+		ranks = append(ranks, n.rank(leader))
 	}
 	if leader != nil && leader.isHint {
-		places = append(places, leader.place(leader))
+		ranks = append(ranks, leader.rank(leader))
 	}
-	return places
+	return ranks
 }
 
 // ranked returns all addresses in the order in which to ask them.
 func (all *nodes) ranked() (ranked []*node) {
-	for _, p := range slices.SortedStableFunc(slices.Values(all.appendPlaces(nil)), comparePlaces) {
-		ranked = append(ranked, p.node)
+	for _, r := range slices.SortedStableFunc(slices.Values(all.appendRanks(nil)), compareRanks) {
+		ranked = append(ranked, r.node)
 	}
 	return ranked
 }
 
 // best returns the first of ranked. It allocates nothing for a cluster of the usual size.
 func (all *nodes) best() *node {
-	return slices.MinFunc(all.appendPlaces(make([]place, 0, 8)), comparePlaces).node
+	return slices.MinFunc(all.appendRanks(make([]rankedNode, 0, 8)), compareRanks).node
 }
 
 // forBatch returns the address for a batch of renewals. That is the best one that works and takes batches, or else the
@@ -182,19 +182,19 @@ func (all *nodes) cleanUpTime() time.Duration {
 	return min(500*time.Millisecond+4*roundTrip, grace)
 }
 
-func (n *node) place(leader *node) place {
+func (n *node) rank(leader *node) rankedNode {
 	failedAt := n.history().failedAt
 	switch hasFailed := isWithin(failedAt, avoidedFor); {
 	case n.isHint && (hasFailed || !n.isVerified()):
-		return place{n, 4, 0}
+		return rankedNode{n, 4, 0}
 	case n.isHint:
-		return place{n, 2, 0}
+		return rankedNode{n, 2, 0}
 	case hasFailed:
-		return place{n, 3, failedAt}
+		return rankedNode{n, 3, failedAt}
 	case n == leader:
-		return place{n, 0, 0}
+		return rankedNode{n, 0, 0}
 	default:
-		return place{n, 1, failedAt}
+		return rankedNode{n, 1, failedAt}
 	}
 }
 

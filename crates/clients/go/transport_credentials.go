@@ -31,48 +31,48 @@ func newSecret(key string) secret {
 	return func() string { return key }
 }
 
-// keys holds the API key of a client, and reads its file again when the cluster refuses it.
-type keys struct {
+// credentials holds the API key of a client, and reads its file again when the cluster refuses it.
+type credentials struct {
 	given   secret // by the option Key, or nil
 	file    string
 	current atomic.Value
 }
 
 // load chooses the first key: by the options, or else LOCKSTEAD_KEY, or else LOCKSTEAD_KEY_FILE.
-func (k *keys) load(isHTTPS bool, logger *slog.Logger) error {
-	if k.given == nil {
-		k.given = newSecret(os.Getenv("LOCKSTEAD_KEY"))
-		if file := os.Getenv("LOCKSTEAD_KEY_FILE"); file != "" && k.file == "" && k.given() == "" {
+func (c *credentials) load(isHTTPS bool, logger *slog.Logger) error {
+	if c.given == nil {
+		c.given = newSecret(os.Getenv("LOCKSTEAD_KEY"))
+		if file := os.Getenv("LOCKSTEAD_KEY_FILE"); file != "" && c.file == "" && c.given() == "" {
 			if isHTTPS {
-				k.file = file
+				c.file = file
 			} else {
 				logger.Warn("LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https")
 			}
 		}
 	}
-	k.current.Store(k.given)
-	if k.file == "" {
+	c.current.Store(c.given)
+	if c.file == "" {
 		return nil
 	}
-	key, err := readKeyFile(k.file)
+	key, err := readKeyFile(c.file)
 	if err != nil {
 		return fmt.Errorf("lockstead: %w", err)
 	}
-	k.current.Store(newSecret(key))
+	c.current.Store(newSecret(key))
 	return nil
 }
 
-func (k *keys) get() string { return k.current.Load().(secret)() }
+func (c *credentials) get() string { return c.current.Load().(secret)() }
 
 // replace switches to a key that is not among the refused ones. It returns false if there is none.
-func (k *keys) replace(refused []string) bool {
+func (c *credentials) replace(refused []string) bool {
 	var fromFile string
-	if info, err := os.Stat(k.file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
-		fromFile, _ = readKeyFile(k.file)
+	if info, err := os.Stat(c.file); err == nil && info.Mode().IsRegular() { // A pipe can be read only once.
+		fromFile, _ = readKeyFile(c.file)
 	}
-	for _, key := range []string{k.get(), fromFile} {
+	for _, key := range []string{c.get(), fromFile} {
 		if key != "" && !slices.Contains(refused, key) {
-			k.current.Store(newSecret(key))
+			c.current.Store(newSecret(key))
 			return true
 		}
 	}

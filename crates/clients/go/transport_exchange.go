@@ -85,9 +85,9 @@ func (c *Client) isAlive(ctx context.Context, n *node, within time.Duration) boo
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	for {
-		probe := exchange{request: greeting, node: n, key: c.keys.get()}
-		if c.send(ctx, &probe); !probe.isStale {
-			return probe.status != 0
+		x := exchange{request: greeting, node: n, key: c.credentials.get()}
+		if c.send(ctx, &x); !x.isStale {
+			return x.status != 0
 		}
 	}
 }

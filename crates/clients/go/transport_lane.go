@@ -19,8 +19,8 @@ const (
 	// there, while at most farTriesMax tries are under way. More tries mean load, which needs larger batches.
 	farRequestsMax = 32
 	farTriesMax    = 64
-	// scoutLead is how much later than a single request batches may be answered, as at the end of a pause.
-	scoutLead = 500 * time.Millisecond
+	// probeLead is how much later than a probe batches may be answered, as at the end of a pause.
+	probeLead = 500 * time.Millisecond
 )
 
 var errSilent = fmt.Errorf("no answer within %v", grace)
@@ -35,20 +35,20 @@ var errSilent = fmt.Errorf("no answer within %v", grace)
 //  4. A request is closed after a silence as long as grace, or dead connections would block the lane.
 //
 // Silent batches usually mean a slow node. But a link may also lose only large requests. So while batches are silent, one
-// more request is open: a scout, with a single try. If only that is answered, the node gets no batches for a while.
+// more request is open: a probe, with a single try. If only that is answered, the node gets no batches for a while.
 //
-// A lane of renewals has neither a bound nor scouts. Renewals must not wait, so they go alone as soon as a batch is slow.
+// A lane of renewals has neither a bound nor probes. Renewals must not wait, so they go alone as soon as a batch is slow.
 type lane struct {
 	isOfRenewals bool
 
 	mu          sync.Mutex
 	underWay    int    // tries that their calls have not received yet
 	queue       []*try // not sent yet, the oldest first
-	requests    int    // that are open or being gathered, without the scout
+	requests    int    // that are open or being gathered, without the probe
 	isGathering bool
 	answeredAt  time.Duration // of the last batch
 	isSilent    bool          // A batch has been slow, and none was answered since it was sent.
-	hasScout    bool
+	hasProbe    bool
 }
 
 // startCombined starts a try that may share a batch.
@@ -80,9 +80,9 @@ func (c *Client) update(l *lane, change func(*lane)) {
 		x := l.queue[0]
 		takesBatches := l.takesBatches(x.node)
 		switch {
-		case l.isSilent && !l.hasScout:
-			l.hasScout = true
-			go c.sendScout(l, l.pop())
+		case l.isSilent && !l.hasProbe:
+			l.hasProbe = true
+			go c.sendProbe(l, l.pop())
 		case l.isGathering || l.requests >= c.requestsAllowed(l, takesBatches):
 			return
 		case l.underWay == 1 || !takesBatches:
@@ -223,15 +223,15 @@ func (c *Client) sendAndNoteSilence(ctx context.Context, l *lane, b *batch) *exc
 	return whole
 }
 
-func (c *Client) sendScout(l *lane, x *try) {
+func (c *Client) sendProbe(l *lane, x *try) {
 	c.sendWithinGrace(x)
 	isDecided, endedAt := x.err == nil || x.err.Kind != ErrUnavailable, now()
 	x.end()
 	if isDecided {
-		time.Sleep(scoutLead)
+		time.Sleep(probeLead)
 	}
 	c.update(l, func(l *lane) {
-		if l.hasScout = false; isDecided && l.isSilent && l.answeredAt < endedAt {
+		if l.hasProbe = false; isDecided && l.isSilent && l.answeredAt < endedAt {
 			l.isSilent = false
 			x.node.note(func(h *health) { h.batchFailedAt = now() })
 		}

@@ -9,11 +9,11 @@ import (
 )
 
 func TestTryEndsEvenIfItsCallIsBusy(t *testing.T) {
-	call := new(Client).tries(greeting, budget{})
+	loop := new(Client).newRetryLoop(greeting, budget{})
 	ended := make(chan struct{})
 	go func() {
 		for range 3 {
-			(&try{ended: call.ended}).end()
+			(&try{ended: loop.ended}).end()
 		}
 		close(ended)
 	}()
@@ -23,7 +23,7 @@ func TestTryEndsEvenIfItsCallIsBusy(t *testing.T) {
 		t.Fatal("a batch would wait for this call")
 	}
 	for range 3 {
-		<-call.ended
+		<-loop.ended
 	}
 }
 

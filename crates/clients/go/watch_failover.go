@@ -88,25 +88,25 @@ func (w *watcher) open(ctx context.Context, n *node) (*stream, *Error) {
 		w.query.Set("after", w.lastID)
 	}
 	for {
-		key := w.client.keys.get()
-		s, failed := w.client.openStream(ctx, n.address+watchPath+"?"+w.query.Encode(), key, w.patience())
+		key := w.client.credentials.get()
+		s, failed := w.client.openStream(ctx, n.address+watchPath+"?"+w.query.Encode(), key, w.openTimeout())
 		if failed == nil || failed.Code != "unauthenticated" && failed.Code != "forbidden" {
 			return s, failed
 		}
-		if w.badKeys = append(w.badKeys, key); !w.client.keys.replace(w.badKeys) {
+		if w.badKeys = append(w.badKeys, key); !w.client.credentials.replace(w.badKeys) {
 			return nil, failed
 		}
 	}
 }
 
-// patience is how long a node may take to open a stream. It is short at first, so that a node that hangs doesn't use up
-// the timeout, and grows for slow links. The last try is heard out.
-func (w *watcher) patience() time.Duration {
-	patience := min(time.Second<<min(w.rounds(), 4), silenceMax)
-	if !w.hasOpened && now()+patience >= w.budget.end() {
+// openTimeout is how long a node may take to open a stream. It is short at first, so that a node that hangs doesn't use up
+// Client.Timeout, and grows for slow links. The last try is heard out.
+func (w *watcher) openTimeout() time.Duration {
+	timeout := min(time.Second<<min(w.rounds(), 4), silenceMax)
+	if !w.hasOpened && now()+timeout >= w.budget.end() {
 		return grace
 	}
-	return patience
+	return timeout
 }
 
 // rounds is how often all endpoints have failed.

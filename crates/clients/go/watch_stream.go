@@ -24,10 +24,10 @@ type stream struct {
 }
 
 // openStream asks one node for a stream. The error is ErrUnavailable if another try may succeed.
-func (c *Client) openStream(ctx context.Context, address, key string, patience time.Duration) (*stream, *Error) {
+func (c *Client) openStream(ctx context.Context, address, key string, timeout time.Duration) (*stream, *Error) {
 	s := &stream{body: http.NoBody}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	defer s.limit("no answer", patience).Stop()
+	defer s.limit("no answer", timeout).Stop()
 	transport := c.nodes.newTransport()
 	transport.DisableKeepAlives, transport.DisableCompression = true, true
 	if failed := s.open(transport, address, key); failed != nil {
