@@ -4,7 +4,7 @@ require_relative 'test_case'
 
 # The reuse of threads for renewals.
 class WorkerTest < TestCase
-  Try = Lockstead.const_get(:Try)
+  Background = Lockstead.const_get(:Background)
   Workers = Lockstead.const_get(:Workers)
   # What a worker reads of a try.
   FakeTry = Struct.new(:started, :outcome)
@@ -27,7 +27,7 @@ class WorkerTest < TestCase
       Thread.handle_interrupt(Object => :immediate) { sleep 0.001 }
       yield if block_given?
       try.outcome = Thread.current
-    rescue Try::Closed => e
+    rescue Background::Closed => e
       try.outcome = e
     end
     [try, worker]
@@ -50,7 +50,7 @@ class WorkerTest < TestCase
     gate = Queue.new
     first, worker = start { gate.pop }
     eventually('the try can no longer be interrupted') { gate.num_waiting == 1 }
-    worker.interrupt(Try::Closed.new, 0)
+    worker.interrupt(Background::Closed.new, 0)
     gate.close
     assert_kind_of Thread, outcome_of(first)
     assert_kind_of Thread, outcome_of(start.first)
@@ -59,7 +59,7 @@ class WorkerTest < TestCase
   def test_a_try_that_is_closed_before_it_begins_has_an_outcome
     outcome_of(start.first)
     try, worker = start
-    worker.interrupt(Try::Closed.new, 30)
+    worker.interrupt(Background::Closed.new, 30)
     refute_nil try.outcome
     refute_predicate worker, :alive?
   end

@@ -13,7 +13,7 @@ module Lockstead
     DECIDED = [nil, 'held', 'done', 'already_done'].freeze
 
     # What all acquisitions of a client share, such as the longest keep that the cluster has allowed.
-    Shared = Struct.new(:cluster, :renewer, :keep_checked)
+    Shared = Struct.new(:cluster, :renewer, :cleanup, :keep_checked)
 
     attr_reader :cluster, :terms
 
@@ -91,7 +91,7 @@ module Lockstead
 
     def take_lease
       Registry.begin_acquire(self)
-      @lease = Lease.new(@cluster, @shared.renewer, @terms, @fields, @grant, @self_wait.task) if take
+      @lease = Lease.new(@cluster, @shared.renewer, @shared.cleanup, @terms, @fields, @grant, @self_wait.task) if take
     ensure
       Registry.end_acquire(self, @lease)
     end
@@ -129,7 +129,7 @@ module Lockstead
 
     # A keep that is refused only after the work would let every machine do the work. The check changes nothing.
     def check_keep
-      return if @keep < Lease::KEPT_MIN || @keep <= @shared.keep_checked
+      return if @keep < Terms::KEPT_MIN || @keep <= @shared.keep_checked
 
       request = Request.renew(@terms.name, NO_TOKEN, ttl_ms: Input.milliseconds(:keep, @keep), done: true)
       answer = @cluster.call(request, @bell, give_up: @give_up)
@@ -169,7 +169,7 @@ module Lockstead
     end
 
     def begin_request_id
-      @leftovers = Leftovers.new(@cluster)
+      @leftovers = Leftovers.new(@cluster, @shared.cleanup)
       @fields = @fields.merge(request_id: SecureRandom.hex(16))
     end
 

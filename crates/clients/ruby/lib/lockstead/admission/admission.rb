@@ -68,7 +68,7 @@ module Lockstead
     # Waits until the block says that there is a place. Returns +give_up+, which the end of the program brings forward.
     def queue_release(bell, give_up)
       until yield
-        give_up = [give_up, Lockstead.now + Call::EXIT_MAX].min if Background.exiting?
+        give_up = [give_up, Lockstead.now + Background::EXIT_MAX].min if Background.exiting?
         raise unsent('releases') if Lockstead.now >= give_up && @releases.withdraw(bell)
 
         bell.wait_until(give_up)

@@ -12,8 +12,9 @@ module Lockstead
     # Whether the leader keeps a place in the queue for the next poll.
     attr_writer :has_place
 
-    def initialize(cluster)
+    def initialize(cluster, queue)
       @cluster = cluster
+      @queue = queue
       @unsure = @has_place = false
     end
 
@@ -34,11 +35,11 @@ module Lockstead
 
     private
 
-    def wait = [WAIT_MIN + (4 * @cluster.endpoints.map { _1.round_trip.to_f }.max), Call::GRACE].min
+    def wait = [WAIT_MIN + (4 * @cluster.endpoints.map { _1.round_trip.to_f }.max), Request::GRACE].min
 
     def cancel(fields, except_fence, seconds)
       request = Request.cancel(fields, except_fence)
-      @cluster.chores.add(request) unless ask_in_turn(Lockstead.now + seconds, request)
+      @queue.add(request) unless ask_in_turn(Lockstead.now + seconds, request)
     end
 
     # Returns nil if there is no answer.

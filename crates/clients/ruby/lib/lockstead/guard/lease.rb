@@ -7,8 +7,6 @@ module Lockstead
   class Lease # :nodoc:
     # The longest sleep before a deadline, in seconds: timers stand still while the machine is suspended.
     NAP = 0.25
-    # A lock can't be held for less, in seconds.
-    KEPT_MIN = 0.1
     # What a +ttl_ms+ of 0 stands for.
     TTL_MS_DEFAULT = 30_000
     LOSSES = {
@@ -24,9 +22,10 @@ module Lockstead
     attr_accessor :trouble
 
     # +fields+ are those of the acquire.
-    def initialize(cluster, renewer, terms, fields, grant, task)
+    def initialize(cluster, renewer, cleanup, terms, fields, grant, task)
       @cluster = cluster
       @renewer = renewer
+      @cleanup = cleanup
       @terms = terms.narrowed_to(grant.value[:name])
       @task = task
       @name, @fence, @token = grant.value.values_at(:name, :fence, :token)
@@ -146,7 +145,7 @@ module Lockstead
       first = held? && conclude(Object.new)
       @renewer.remove(self)
       if lost?
-        release_lost if @unfinished.pop && time_to_keep(ending) < KEPT_MIN
+        release_lost if @unfinished.pop && time_to_keep(ending) < Terms::KEPT_MIN
         raise NotHolder, lost_message
       end
       return unless first
@@ -186,7 +185,7 @@ module Lockstead
 
     private
 
-    def ttl_after(answer) = [[answer.ttl, @own_ttl_ms / 1000.0].min, KEPT_MIN].max
+    def ttl_after(answer) = [[answer.ttl, @own_ttl_ms / 1000.0].min, Terms::KEPT_MIN].max
 
     def time_to_keep(ending) = ending.is_a?(Numeric) ? @granted + ending - Lockstead.now : 0
 
@@ -210,7 +209,7 @@ module Lockstead
 
     def keep_or_release(seconds)
       left = time_to_keep(seconds)
-      return Registry.release(self) { release } if left < KEPT_MIN
+      return Registry.release(self) { release } if left < Terms::KEPT_MIN
 
       @keep_tried = true
       Registry.keep(self, @granted + seconds) { keep(left, seconds) }
@@ -234,7 +233,7 @@ module Lockstead
     # No lock expires during an outage, so afterwards this one would be in everybody's way for a whole TTL. But with an
     # owner, another program may have the token by then.
     def release_later(result)
-      @cluster.chores.add(Request.release(name, token, result:)) unless terms.owner
+      @cleanup.add(Request.release(name, token, result:)) unless terms.owner
     end
 
     # If the time is too long, the lock is kept for as long as possible: the others must not do the work again at once.

@@ -18,7 +18,12 @@ module Lockstead
     # A fork ends these threads, and wakes nobody who waits for them. So a caller looks again after so many seconds.
     # With short naps, a thousand callers would take the CPU from those that have work to do.
     FORK_NAP = 5
+    # For how long new tries are started once the program has ended, in seconds.
+    EXIT_MAX = 3
     FORKED = 'the process was forked during the call, which goes on only in the parent'
+
+    # Stops a try or a watch. Unlike Thread#kill, an error makes Net::HTTP close a socket that is still connecting.
+    class Closed < StandardError; end
 
     class << self
       # Runs the block in a new thread and returns that thread. Returns nil, without running the block, if Ruby starts

@@ -4,6 +4,8 @@ module Lockstead
   # One call of the API: what is sent, and which fields its response must have.
   class Request # :nodoc:
     ACQUIRE = '/v1/locks/acquire'
+    # For how long a request may be unanswered after its wait, in seconds: the nodes themselves give up after 5.
+    GRACE = 6
 
     # Shapes of responses. Each checks the fields that the client or its caller reads.
     HOLDERS = lambda do |list|

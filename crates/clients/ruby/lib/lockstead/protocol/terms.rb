@@ -3,6 +3,9 @@
 module Lockstead
   # The locks of an acquire, how it shares them, its owner and its schedule. The cluster checks the ranges.
   class Terms # :nodoc:
+    # A lock can't be held for less, in seconds.
+    KEPT_MIN = 0.1
+
     # All locks, in the order given.
     attr_reader :names
     # A Schedule, or nil.

@@ -47,7 +47,7 @@ module Lockstead
       @wants_release = false if withdraw(lease)
     end
 
-    def release_due? = @wants_release && @leases.empty? && @kept_until - Lockstead.now < Lease::KEPT_MIN
+    def release_due? = @wants_release && @leases.empty? && @kept_until - Lockstead.now < Terms::KEPT_MIN
 
     # Sends a release that was put off. Its lease has ended, so there is no caller to tell of a failure. After the
     # deadline, another program with that owner may have the token.

@@ -39,13 +39,13 @@ module Lockstead
     def advance(now)
       return take(@try.outcome) if @try.outcome
 
-      close if now >= @try.started + Call::GRACE || @leases.none?(&:held?)
+      close if now >= @try.started + Request::GRACE || @leases.none?(&:held?)
       note_silence(now) if !@slow_since && now >= @try.started + @patience
       over? || @slow_since ? hand_back : {}
     end
 
     # When +advance+ has something to do, unless the bell rings before.
-    def wake_at = @try.started + (@slow_since ? Call::GRACE : @patience)
+    def wake_at = @try.started + (@slow_since ? Request::GRACE : @patience)
 
     def slow? = !@slow_since.nil?
 

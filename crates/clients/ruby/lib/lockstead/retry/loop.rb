@@ -8,10 +8,6 @@ module Lockstead
   #
   # One background thread drives a call: +run+ does that to the end, and +advance+ does what is due without blocking.
   class Call # :nodoc:
-    # For how long a request may be unanswered after its wait, in seconds: the nodes themselves give up after 5.
-    GRACE = 6
-    # For how long new tries are started once the program has ended, in seconds.
-    EXIT_MAX = 3
     # How many more tries a brisk call may have open. Its pace halves after them, so that a late answer finds its try.
     BRISK_TRIES = 4
     KEY_REFUSED = %w[unauthenticated forbidden].freeze
@@ -63,7 +59,7 @@ module Lockstead
       return answer if answer
 
       now = Lockstead.now
-      @give_up = [@give_up, now + EXIT_MAX].min if Background.exiting?
+      @give_up = [@give_up, now + Background::EXIT_MAX].min if Background.exiting?
       @watch ? check_wait(now) : note_slow_tries(now)
       raise failure if over?(now)
 
@@ -93,7 +89,9 @@ module Lockstead
     end
 
     # Whether every node has been tried in vain, and the pause after that is over; or an answer is overdue.
-    def stalled?(now) = @tries.empty? ? @paused && @asked.empty? && now >= @next_at : now - @tries.first.started > GRACE
+    def stalled?(now)
+      @tries.empty? ? @paused && @asked.empty? && now >= @next_at : now - @tries.first.started > Request::GRACE
+    end
 
     # Whether every endpoint has failed or is slow.
     def failing? = @cluster.endpoints.all? { |node| @troubles.key?(node) }
@@ -176,7 +174,7 @@ module Lockstead
     end
 
     # Leaves an overloaded node alone. Only acquires do that: a holder can't afford the pause.
-    def rest(node, seconds) = @rests_until[node] = Lockstead.now + (seconds.clamp(0, GRACE) * rand(1.0..1.5))
+    def rest(node, seconds) = @rests_until[node] = Lockstead.now + (seconds.clamp(0, Request::GRACE) * rand(1.0..1.5))
 
     def ask_again(node)
       @again = node
@@ -224,7 +222,7 @@ module Lockstead
       # Behind one address, any idle connection may lead to the same dead host.
       try.node.close_idle
       note(try.node, trouble)
-      @wait_factors[try.node] = [@wait_factors[try.node] * 2, GRACE].min
+      @wait_factors[try.node] = [@wait_factors[try.node] * 2, Request::GRACE].min
       @next_at = now
     end
 
@@ -234,7 +232,7 @@ module Lockstead
       now >= @give_up ? now >= last_answer_due : !@persistent && hopeless?(now)
     end
 
-    def last_answer_due = @tries.map { |try| (try.sent || try.started) + GRACE }.max || @give_up
+    def last_answer_due = @tries.map { |try| (try.sent || try.started) + Request::GRACE }.max || @give_up
 
     # Whether the addresses or the caller's clock are wrong, so that a long wait would be in vain.
     def hopeless?(now)
@@ -269,7 +267,7 @@ module Lockstead
     # Closes the oldest try if its answer is overdue. Returns whether it did.
     def close_overdue_try(now)
       oldest = @tries.first
-      return false unless oldest && now - oldest.started > GRACE
+      return false unless oldest && now - oldest.started > Request::GRACE
 
       abandon(oldest)
       true
@@ -291,7 +289,7 @@ module Lockstead
     def delay(others)
       return @patience * (others > BRISK_TRIES ? 2 : 1) if @brisk
 
-      [@patience * (2**others), GRACE].min
+      [@patience * (2**others), Request::GRACE].min
     end
 
     # Returns the first node of the new round, or nil if the round begins with a pause.

@@ -14,7 +14,7 @@ module Lockstead
     # exit.
     REFRESH_DELAY = 0.5
 
-    attr_reader :endpoints, :credentials, :timeout, :log, :id, :admission, :chores
+    attr_reader :endpoints, :credentials, :timeout, :log, :id, :admission
 
     def initialize(endpoints, credentials, timeout, log)
       @endpoints = endpoints
@@ -22,7 +22,6 @@ module Lockstead
       @timeout = timeout
       @log = log
       @admission = Admission.new
-      @chores = Chores.new(self)
       @refreshed_at = @borrowed_at = -Float::INFINITY
       @mutex = Mutex.new
       @id = @named = @leader = @hint = @hint_check = nil
@@ -113,11 +112,11 @@ module Lockstead
         next if @hint.nil? || @hint.proven?
 
         age = @hint_check&.node == @hint ? Lockstead.now - @hint_check.started : Float::INFINITY
-        next if age < (@hint_check&.open? ? Call::GRACE : HINT_CHECK_INTERVAL)
+        next if age < (@hint_check&.open? ? Request::GRACE : HINT_CHECK_INTERVAL)
 
         @hint_check&.close
         # Without a thread the check would hold up the call.
-        @hint_check = Try.new(self, @hint, nil, bell, fresh: true, limit: Call::GRACE) unless Background.exiting?
+        @hint_check = Try.new(self, @hint, nil, bell, fresh: true, limit: Request::GRACE) unless Background.exiting?
       end
     end
 

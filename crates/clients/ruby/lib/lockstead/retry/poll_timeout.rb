@@ -28,12 +28,12 @@ module Lockstead
       return try.started + CONNECT_MAX + allowed if !try.sent && try.node.round_trip
 
       due = (try.sent || try.started) + try.wait
-      due + (due + allowed < @give_up ? allowed : Call::GRACE)
+      due + (due + allowed < @give_up ? allowed : Request::GRACE)
     end
 
     private
 
-    def allowed = [[3 * try.node.round_trip.to_f, 1].max * @factor, Call::GRACE].min
+    def allowed = [[3 * try.node.round_trip.to_f, 1].max * @factor, Request::GRACE].min
   end
   private_constant :WaitWatch
 end

@@ -3,9 +3,6 @@
 module Lockstead
   # One request to one node, in the thread of a Worker. It rings a bell when it has an outcome.
   class Try # :nodoc:
-    # Stops a try. Unlike Thread#kill, an error makes Net::HTTP close a socket that is still connecting.
-    class Closed < StandardError; end
-
     # The limit for each step of a try that has no thread, in seconds: nobody could close it.
     INLINE_STEP_MAX = 2
     # How long +close+ waits for the thread, in seconds.
@@ -48,7 +45,7 @@ module Lockstead
 
     # Closes the connection, which withdraws a request that waits. An answer that has come stays.
     def close
-      @worker.interrupt(Closed.new('no answer'), CLOSE_MAX) if open?
+      @worker.interrupt(Background::Closed.new('no answer'), CLOSE_MAX) if open?
     end
 
     private
@@ -77,7 +74,7 @@ module Lockstead
       @key = -> { key }
       response = @cluster.ours?(@probed) ? send_request(key) : @probed
       Answer.new(@cluster.ours?(response) ? response.decision(@request.shape) : wrong_cluster, sent)
-    rescue Trouble, Closed
+    rescue Trouble, Background::Closed
       raise
     rescue StandardError => e
       raise diagnose(e)

@@ -9,7 +9,7 @@ module Lockstead
   class Worker # :nodoc:
     # The mask for the wait between tries. The end of the program stops that wait. Closed is held back, because it is
     # meant for a try that has not begun yet, and that try must still report an outcome.
-    WAITING = { Try::Closed => :never, Object => :immediate }.freeze
+    WAITING = { Background::Closed => :never, Object => :immediate }.freeze
 
     # Starts a worker with its first try, which the block performs. Returns nil, without running the block, if Ruby
     # starts no more threads.

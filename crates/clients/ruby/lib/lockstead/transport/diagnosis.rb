@@ -37,9 +37,9 @@ module Lockstead
       def tls?(node)
         return false if node.scheme == 'https' || node.round_trip || !defined?(OpenSSL::SSL)
 
-        options = { use_ssl: true, verify_mode: OpenSSL::SSL::VERIFY_NONE, open_timeout: Call::GRACE }
+        options = { use_ssl: true, verify_mode: OpenSSL::SSL::VERIFY_NONE, open_timeout: Request::GRACE }
         Net::HTTP.start(node.hostname, node.port, nil, **options) { true }
-      rescue Try::Closed
+      rescue Background::Closed
         raise
       rescue StandardError
         false

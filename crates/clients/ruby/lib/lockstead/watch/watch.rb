@@ -28,7 +28,7 @@ module Lockstead
       raise Unavailable, 'the program is ending'
     ensure
       Thread.handle_interrupt(Background::DEFER) do
-        reader&.raise(Try::Closed.new)
+        reader&.raise(Background::Closed.new)
         reader&.join(Try::CLOSE_MAX)
       end
     end

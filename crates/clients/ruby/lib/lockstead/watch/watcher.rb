@@ -51,7 +51,7 @@ module Lockstead
       connection.stream(path, headers) do |head|
         head.code == '200' ? read(connection, head, &) : refusal(head, key)
       end
-    rescue Error, Try::Closed
+    rescue Error, Background::Closed
       raise
     rescue Trouble => e
       e
