@@ -1,5 +1,7 @@
 package lockstead
 
+// The cancel after an acquire, which is sent from here. If no node answers it, the cleanup queue repeats it.
+
 import (
 	"context"
 	"errors"

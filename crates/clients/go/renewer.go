@@ -1,5 +1,8 @@
 package lockstead
 
+// The renewer, where a failed renewal is retried. Its method renew repeats the request in a retry loop (retry_loop.go), and
+// queues the hold again if that fails. The holds of a failed batch (renewer_batch.go) return to the same queue.
+
 import (
 	"cmp"
 	"context"

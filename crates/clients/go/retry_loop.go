@@ -1,5 +1,7 @@
 package lockstead
 
+// The retry loop of one request, with its hedging. Acquires, renewals, releases and cancels all use it.
+
 import (
 	"cmp"
 	"context"
