@@ -2,7 +2,7 @@
 
 "use strict";
 
-const { Acquirer } = require("./acquire/call.js");
+const { AcquireCall } = require("./acquire/call.js");
 const { BREAK, GET, LIST, RELEASE, RENEW } = require("./protocol/responses.js");
 const { util } = require("./platform/builtins.js");
 const { noteGuard } = require("./registry/caller-holds.js");
@@ -17,7 +17,10 @@ const {
   RefusedError,
   UnavailableError,
 } = require("./protocol/errors.js");
-const { declareJob, readJob } = require("./jobs/jobs.js");
+const { Waiters } = require("./admission/waiters.js");
+const { CleanupQueue } = require("./cleanup/queue.js");
+const { KeepCheck } = require("./guard/keep.js");
+const { declareJob, readJob, warnIfMisscheduled } = require("./jobs/jobs.js");
 const { Key } = require("./transport/credentials.js");
 const { Lease } = require("./renewer/hold.js");
 const { Lock } = require("./guard/lock.js");
@@ -49,7 +52,7 @@ const CLIENT_OPTIONS = ["timeout", "key", "keyFile", "ca", "logger"];
 class Client {
   #log;
   #cluster;
-  #acquirer;
+  #shared;
   #renewer;
 
   constructor(endpoints, options) {
@@ -61,7 +64,12 @@ class Client {
     const { ca = process.env.LOCKSTEAD_CA } = known;
     this.#log = log;
     this.#cluster = new Cluster(urls, { timeout, key, ca, log });
-    this.#acquirer = new Acquirer(this.#cluster);
+    this.#shared = {
+      cluster: this.#cluster,
+      cleanupQueue: new CleanupQueue(this.#cluster),
+      keepCheck: new KeepCheck(this.#cluster),
+      waiters: new Waiters(),
+    };
     this.#renewer = new Renewer(this.#cluster);
   }
 
@@ -121,10 +129,8 @@ class Client {
 
   async acquire(name, options) {
     const terms = this.#terms(options, ACQUIRE_OPTIONS);
-    const { answer } = await this.#acquirer.acquire(
-      this.#claim(name, terms),
-      terms,
-    );
+    const claim = this.#claim(name, terms);
+    const { answer } = await new AcquireCall(this.#shared, claim, terms).run();
     return answer.token;
   }
 
@@ -209,8 +215,16 @@ class Client {
     const claim = this.#claim(name, terms);
     const guard = (granted) =>
       new Lease(granted, claim.narrowedTo(granted.answer.name), this.#renewer);
-    const { answer, lease } = await this.#acquirer.acquire(claim, terms, guard);
-    return { lock: new Lock(this.#cluster, lease, answer, terms), lease };
+    const call = new AcquireCall(this.#shared, claim, terms, guard);
+    try {
+      const { answer, lease } = await call.run();
+      return { lock: new Lock(this.#shared, lease, answer, terms), lease };
+    } catch (error) {
+      if (terms.due && error instanceof AlreadyDoneError) {
+        warnIfMisscheduled(this.#log, terms.due, error);
+      }
+      throw error;
+    }
   }
 
   #lockAnyOf(pool, terms) {

@@ -1,4 +1,4 @@
-// Acquires, from the queue in the client to a grant that is still valid.
+// One acquire, from the queue in the client to a grant that is still valid.
 
 "use strict";
 
@@ -14,13 +14,7 @@ const {
 const { RetryLoop } = require("../retry/loop.js");
 const { callerHolds, noteBareAcquire } = require("../registry/caller-holds.js");
 const { endsWithin, now, TIMER_MAX } = require("../platform/clock.js");
-const {
-  AlreadyDoneError,
-  HeldError,
-  UnavailableError,
-} = require("../protocol/errors.js");
-const { warnIfMisscheduled } = require("../jobs/jobs.js");
-const { KeepCheck } = require("../guard/keep.js");
+const { HeldError, UnavailableError } = require("../protocol/errors.js");
 const { CleanupCancel } = require("../cleanup/cancel.js");
 const {
   AcquireInFlight,
@@ -29,84 +23,95 @@ const {
   releasesOf,
 } = require("../registry/registry.js");
 const { claimsOfTask } = require("../registry/task.js");
-const { Waiters } = require("../admission/waiters.js");
 
 /**
  * @typedef {import("../protocol/responses.js").Json} Json
  * @typedef {import("../protocol/responses.js").Reply} Reply
  * @typedef {import("../registry/claim.js").Claim} Claim
- * @typedef {import("../renewer/hold.js").Lease} Lease
- * @typedef {import("../api/options.js").Terms} Terms
+ * @typedef {import("../protocol/values.js").Terms} Terms
  * @typedef {{ started: number, wait: number, timeout: number, signal?: AbortSignal, holds?: string, skipsWait?: boolean, onAdmitted?: () => void }} Time
+ *
+ * @typedef {object} Shared what the acquires of one client share
+ * @property {import("../admission/waiters.js").Waiters} waiters
+ * @property {import("../cleanup/queue.js").CleanupQueue} cleanupQueue
+ * @property {{ check(name: string, keep: number, time: Time): Promise<void> }} keepCheck
  */
 
 const LABEL_BYTES_MAX = 256;
 
-class Acquirer {
+/** @template Lease */
+class AcquireCall {
+  #shared;
   #cluster;
-  #keepCheck;
-  #waiters = new Waiters();
+  #claim;
+  #terms;
+  #guard;
 
-  /** @param {import("../retry/cluster.js").Cluster} cluster */
-  constructor(cluster) {
-    this.#cluster = cluster;
-    this.#keepCheck = new KeepCheck(cluster);
+  /**
+   * @param {Shared} shared
+   * @param {Claim} claim
+   * @param {Terms} terms
+   * @param {(granted: Reply) => Lease} [guard]
+   */
+  constructor(shared, claim, terms, guard) {
+    this.#shared = shared;
+    this.#cluster = claim.cluster;
+    this.#claim = claim;
+    this.#terms = terms;
+    this.#guard = guard;
   }
 
   /**
    * Resolves to a grant that is still valid, and to its lease if it is a guard's.
    *
-   * @param {Claim} claim
-   * @param {Terms} terms
-   * @param {(granted: Reply) => Lease} [guard]
    * @returns {Promise<{ answer: Json, lease?: Lease }>}
    */
-  async acquire(claim, terms, guard) {
-    const { wait, signal } = terms;
+  async run() {
+    const { wait, signal } = this.#terms;
     const { timeout } = this.#cluster;
     const holds = wait > 0 ? callerHolds() : undefined;
-    if (!guard) noteBareAcquire();
+    if (!this.#guard) noteBareAcquire();
     const time = { started: performance.now(), wait, timeout, signal, holds };
     /** @param {Partial<Time>} [how] */
-    const acquire = (how) =>
-      this.#acquireInTurn(claim, terms, { ...time, ...how }, guard);
+    const acquire = (how) => this.#acquireInTurn({ ...time, ...how });
     if (holds === undefined) return acquire();
-    return this.#waiters.run(claim, terms, holds, time.started + wait, acquire);
+    const waitEnd = time.started + wait;
+    return this.#shared.waiters.run(
+      this.#claim,
+      this.#terms,
+      holds,
+      waitEnd,
+      acquire,
+    );
   }
 
-  /**
-   * @param {Claim} claim
-   * @param {Terms} terms
-   * @param {Time} time
-   * @param {(granted: Reply) => Lease} [guard]
-   */
-  async #acquireInTurn(claim, terms, time, guard) {
+  /** @param {Time} time */
+  async #acquireInTurn(time) {
     const entry = new AdmissionEntry(this.#cluster.admission);
     try {
       if (!entry.hasPlace) {
         time.timeout += await entry.queue(timeLeft(time), time.signal);
       }
       time.onAdmitted?.();
-      return await this.#acquireAdmitted(claim, terms, time, entry, guard);
+      return await this.#acquireAdmitted(time, entry);
     } finally {
       entry.close();
     }
   }
 
   /**
-   * @param {Claim} claim
-   * @param {Terms} terms
    * @param {Time} time
    * @param {AdmissionEntry} entry
-   * @param {(granted: Reply) => Lease} [guard]
    */
-  async #acquireAdmitted(claim, terms, time, entry, guard) {
+  async #acquireAdmitted(time, entry) {
+    const claim = this.#claim;
+    const guard = this.#guard;
     const own = mayWait(time) ? claimsOfTask() : [];
     // A new client must find out whether those locks are in its own cluster.
     if (!this.#cluster.id && (isNested(claim) || claim.blockedBy(own))) {
       await this.#cluster.call(LIVEZ, time);
     }
-    this.#warnIfBlocked(claim, own);
+    this.#warnIfBlocked(own);
     for (;;) {
       const like = claim.key ? releasesOf(claim) : [];
       const earlier = like.find((release) => release.claim?.isLike(claim));
@@ -121,7 +126,7 @@ class Acquirer {
         ? new AcquireInFlight(claim, purpose)
         : undefined;
       try {
-        const granted = await this.#obtain(claim, terms, time, entry);
+        const granted = await this.#obtain(time, entry);
         const { answer } = granted;
         const freeing = flight?.releases.find(
           (one) => one.token === answer.token,
@@ -137,16 +142,13 @@ class Acquirer {
     }
   }
 
-  /**
-   * @param {Claim} claim
-   * @param {Claim[]} own what the caller holds
-   */
-  #warnIfBlocked(claim, own) {
-    const name = claim.blockedBy(own);
+  /** @param {Claim[]} own what the caller holds */
+  #warnIfBlocked(own) {
+    const name = this.#claim.blockedBy(own);
     if (name === undefined) return;
     const held = `${JSON.stringify(name)} is already held by this task, which now waits for itself`;
     this.#cluster.log.alert(
-      claim.isPool
+      this.#claim.isPool
         ? `every lock of the pool with ${held}`
         : `the lock ${held}; give both calls the same owner and terms to nest them`,
     );
@@ -168,14 +170,15 @@ class Acquirer {
   }
 
   /**
-   * @param {Claim} claim
-   * @param {Terms} terms
    * @param {Time} time
    * @param {AdmissionEntry} entry
    * @returns {Promise<Reply>}
    */
-  async #obtain(claim, terms, time, entry) {
+  async #obtain(time, entry) {
     const { signal } = time;
+    const claim = this.#claim;
+    const terms = this.#terms;
+    const { keepCheck, cleanupQueue } = this.#shared;
     const { owner, due } = terms;
     const { names } = claim;
     const [name] = names;
@@ -198,20 +201,14 @@ class Acquirer {
       // Labels would replace those of the outer guard.
       metadata: isNested(claim) ? undefined : withProgram(terms.labels),
     };
-    await this.#keepCheck.check(name, terms.keep, time);
+    await keepCheck.check(name, terms.keep, time);
     for (;;) {
       const body = {
         ...request,
         request_id: crypto.randomBytes(16).toString("hex"),
       };
-      const cleanup = new CleanupCancel(this.#cluster, body);
-      const reply = await this.#ask(body, time, entry, cleanup).catch(
-        (error) => {
-          if (due && error instanceof AlreadyDoneError)
-            warnIfMisscheduled(this.#cluster.log, due, error);
-          throw error;
-        },
-      );
+      const cleanup = new CleanupCancel(this.#cluster, cleanupQueue, body);
+      const reply = await this.#ask(body, time, entry, cleanup);
       if (!signal?.aborted && deadlineOf(reply) > now()) return reply;
       // A grant that is over already is no use, and is in the next one's way.
       await cleanup.cancelAll();
@@ -286,4 +283,4 @@ function cutLabel(text) {
   return text.slice(0, read);
 }
 
-exports.Acquirer = Acquirer;
+exports.AcquireCall = AcquireCall;

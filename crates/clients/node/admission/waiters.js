@@ -31,8 +31,8 @@ class Waiters {
    * say that the lock is held.
    *
    * @template Result
-   * @param {import("../registry/claim.js").Claim} claim
-   * @param {import("../api/options.js").Terms} terms
+   * @param {{ names: string[], isPool: boolean, permits: number, limit: number, owner?: string, holdersMax: number }} claim
+   * @param {import("../protocol/values.js").Terms} terms
    * @param {string} holds the header `lockstead-holds`
    * @param {number} waitEnd by performance.now()
    * @param {(how?: { skipsWait: true, onAdmitted: () => void }) => Promise<Result>} acquire

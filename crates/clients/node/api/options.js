@@ -3,49 +3,23 @@
 "use strict";
 
 const { util } = require("../platform/builtins.js");
+const {
+  checkKeep,
+  finite,
+  fromSetting,
+  milliseconds,
+  outOfRange,
+  requireExclusive,
+  wrongType,
+} = require("../protocol/checks.js");
+const { isRecord } = require("../protocol/values.js");
 const { hostZone } = require("../jobs/zone.js");
 
-/** @typedef {import("../platform/log.js").Log} Log */
-
 /**
- * The checked options of an acquire.
- *
- * @typedef {object} Terms
- * @property {number | undefined} ttl
- * @property {number} wait
- * @property {number} keep
- * @property {number | undefined} delay
- * @property {boolean | undefined} unlessDone
- * @property {string | undefined} owner
- * @property {object | undefined} labels
- * @property {AbortSignal | undefined} signal
- * @property {boolean} shared
- * @property {number | undefined} limit
- * @property {number | undefined} permits
- * @property {string[]} also
- * @property {string[]} [anyOf] a pool, in place of a name
- * @property {Due | undefined} due
- */
-
-/**
- * What picks the period of a scheduled job.
- *
- * @typedef {object} Due
- * @property {string} schedule
- * @property {string} zone
- * @property {string} [zoneRule] see `Zone`
- * @property {string} at
- * @property {boolean} isAtGiven
- */
-
-/**
- * The checked options of a watch.
- *
- * @typedef {object} WatchTerms
- * @property {boolean} renewals
- * @property {boolean} outages
- * @property {string} after empty if there is nothing to resume
- * @property {AbortSignal | undefined} signal
+ * @typedef {import("../platform/log.js").Log} Log
+ * @typedef {import("../protocol/values.js").Due} Due
+ * @typedef {import("../protocol/values.js").Terms} Terms
+ * @typedef {import("../protocol/values.js").WatchTerms} WatchTerms
  */
 
 const ACQUIRE_OPTIONS = [
@@ -218,20 +192,6 @@ function checkDate(name, value) {
   return value;
 }
 
-/**
- * Work that is to be done once is done by one program alone.
- *
- * @param {string} name
- * @param {Pick<Terms, "shared" | "limit">} terms
- */
-function requireExclusive(name, { shared, limit }) {
-  if (!shared && limit === undefined) return;
-  const option = shared ? "shared" : "limit";
-  throw new TypeError(
-    `${name} needs an exclusive lock, so it can't be used with ${option}`,
-  );
-}
-
 /** @param {Record<string, unknown>} options */
 function checkShare(options) {
   const shared = checkFlag("shared", options.shared) ?? false;
@@ -272,15 +232,6 @@ function checkNames(option, value) {
 function checkTtl(value) {
   const ttl = finite("ttl", value);
   return ttl && Math.max(0, ttl);
-}
-
-/**
- * It is negative if the period has ended during the work.
- *
- * @param {unknown} value
- */
-function checkKeep(value) {
-  return finite("keep", fromSetting(value)) ?? 0;
 }
 
 /**
@@ -348,50 +299,6 @@ function checkSignal(value) {
 }
 
 /**
- * Reads `process.env.WAIT` and `isNightly && 60_000` as they are meant.
- *
- * @param {unknown} value
- */
-function fromSetting(value) {
-  if (value === false) return 0;
-  if (typeof value !== "string") return value;
-  if (value.trim() === "") return undefined;
-  return Number.isNaN(Number(value)) ? value : Number(value);
-}
-
-/**
- * Takes a number, a bigint, or a duration of Temporal, Luxon or Moment.
- *
- * @param {string} name
- * @param {any} value
- */
-function milliseconds(name, value) {
-  if (value == null) return undefined;
-  const isTemporal = value[Symbol.toStringTag] === "Temporal.Duration";
-  const plain = isTemporal ? value.total("milliseconds") : value.valueOf?.();
-  if (
-    !["number", "bigint"].includes(typeof plain) ||
-    util.types.isDate(value)
-  ) {
-    throw wrongType(name, "a number of milliseconds", value);
-  }
-  const length = Number(plain);
-  if (Number.isNaN(length)) throw outOfRange(name, "a number", length);
-  // 0 has a meaning of its own, so nothing else is rounded to it.
-  return Math.round(length) || Math.sign(length);
-}
-
-/**
- * @param {string} name
- * @param {unknown} value
- */
-function finite(name, value) {
-  const length = milliseconds(name, value);
-  if (length === undefined || Number.isFinite(length)) return length;
-  throw outOfRange(name, "finite", length);
-}
-
-/**
  * @param {string} name
  * @param {number | undefined} length
  */
@@ -400,38 +307,10 @@ function notNegative(name, length) {
   return length;
 }
 
-/**
- * @param {unknown} value
- * @returns {value is Record<string, unknown>}
- */
-function isRecord(value) {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
-
-/**
- * @param {string} name
- * @param {string} wanted
- * @param {unknown} value
- */
-function wrongType(name, wanted, value) {
-  const shown = util.inspect(value, { depth: -1, maxStringLength: 40 });
-  return new TypeError(`${name} must be ${wanted}, not ${shown}`);
-}
-
-/**
- * @param {string} name
- * @param {string} wanted
- * @param {number} value
- */
-function outOfRange(name, wanted, value) {
-  return new RangeError(`${name} must be ${wanted}, not ${value}`);
-}
-
 exports.ACQUIRE_OPTIONS = ACQUIRE_OPTIONS;
 exports.checkDeclaration = checkDeclaration;
 exports.checkFlag = checkFlag;
 exports.checkInteger = checkInteger;
-exports.checkKeep = checkKeep;
 exports.checkPool = checkPool;
 exports.checkString = checkString;
 exports.checkTerms = checkTerms;
@@ -439,9 +318,7 @@ exports.checkTimeLimit = checkTimeLimit;
 exports.checkTtl = checkTtl;
 exports.checkWatchTerms = checkWatchTerms;
 exports.DECLARE_OPTIONS = DECLARE_OPTIONS;
-exports.isRecord = isRecord;
 exports.knownOptions = knownOptions;
 exports.LOCK_OPTIONS = LOCK_OPTIONS;
-exports.requireExclusive = requireExclusive;
 exports.WATCH_OPTIONS = WATCH_OPTIONS;
 exports.WORK_OPTIONS = WORK_OPTIONS;

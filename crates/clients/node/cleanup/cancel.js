@@ -15,15 +15,18 @@ const WAIT_MIN = 500;
 
 class CleanupCancel {
   #cluster;
+  #queue;
   #request;
 
   /**
    * @param {import("../retry/cluster.js").Cluster} cluster
+   * @param {import("./queue.js").CleanupQueue} queue repeats a cancel that fails
    * @param {Json} request the body of the acquire. Once it is cancelled, its id
    *   must not be used again
    */
-  constructor(cluster, request) {
+  constructor(cluster, queue, request) {
     this.#cluster = cluster;
+    this.#queue = queue;
     this.#request = request;
   }
 
@@ -66,7 +69,7 @@ class CleanupCancel {
       });
     } catch (error) {
       if (error instanceof UnavailableError) {
-        this.#cluster.cleanupQueue.add(CANCEL, { body });
+        this.#queue.add(CANCEL, { body });
       }
     }
   }

@@ -5,12 +5,13 @@ const { checkForSuspend, now } = require("../platform/clock.js");
 const { NotHolderError, UnavailableError } = require("../protocol/errors.js");
 const { releaseDone } = require("../jobs/jobs.js");
 const { keepRefused, longestTtl, TTL_MIN } = require("./keep.js");
-const { checkKeep, requireExclusive } = require("../api/options.js");
+const { checkKeep, requireExclusive } = require("../protocol/checks.js");
 
 const dropped = new FinalizationRegistry((lease) => lease.drop());
 
 class Lock {
   #cluster;
+  #cleanupQueue;
   #lease;
   #share;
   #hasOwner;
@@ -19,7 +20,7 @@ class Lock {
   #released;
 
   constructor(
-    cluster,
+    { cluster, cleanupQueue },
     lease,
     grant,
     { also, shared, limit, due, owner, delay },
@@ -32,6 +33,7 @@ class Lock {
       this.nextPeriod = new Date(grant.next_period);
     }
     this.#cluster = cluster;
+    this.#cleanupQueue = cleanupQueue;
     this.#lease = lease;
     this.#share = { shared, limit };
     this.#hasOwner = owner !== undefined;
@@ -149,7 +151,7 @@ class Lock {
       ...proof,
       result: lostReason && this.period ? "failed" : result,
     };
-    this.#cluster.cleanupQueue.add(RELEASE, { body });
+    this.#cleanupQueue.add(RELEASE, { body });
   }
 
   async #keep(keep, left, timeout) {

@@ -10,6 +10,7 @@ const { harmless } = require("../platform/log.js");
 /**
  * @typedef {import("../retry/cluster.js").Cluster} Cluster
  * @typedef {import("../protocol/responses.js").Json} Json
+ * @typedef {import("../protocol/values.js").Due} Due
  * @typedef {Error & { code?: string }} Failure
  */
 
@@ -36,7 +37,7 @@ async function readJob(cluster, name) {
  *
  * @param {Cluster} cluster
  * @param {string} name
- * @param {ReturnType<typeof import("../api/options.js").checkDeclaration>} terms
+ * @param {Pick<Due, "schedule" | "zone" | "zoneRule"> & { overdueAfter?: number, signal?: AbortSignal }} terms
  */
 async function declareJob(cluster, name, terms) {
   const body = {
@@ -86,7 +87,7 @@ async function releaseDone(cluster, lease, fence, timeout) {
  * Logs the signs that a job was skipped by mistake.
  *
  * @param {import("../platform/log.js").Log} log
- * @param {import("../api/options.js").Due} due
+ * @param {Due} due
  * @param {Json} error an AlreadyDoneError
  */
 function warnIfMisscheduled(log, due, error) {

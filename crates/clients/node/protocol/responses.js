@@ -3,11 +3,15 @@
 "use strict";
 
 const { harmless } = require("../platform/log.js");
-const { isRecord } = require("../api/options.js");
+const { isRecord } = require("./values.js");
 
 /**
- * @typedef {import("../transport/exchange.js").Response} Response
- * @typedef {import("../transport/exchange.js").Failure} Failure
+ * @typedef {object} Response a whole one
+ * @property {number} status
+ * @property {import("node:http").IncomingHttpHeaders} headers
+ * @property {string} text
+ *
+ * @typedef {Error & { code?: string, rawPacket?: Buffer }} Failure
  * @typedef {Record<string, any>} Json
  *
  * @typedef {object} Verdict has one of `answer`, `error` and `trouble`

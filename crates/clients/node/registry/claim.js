@@ -6,7 +6,7 @@ class Claim {
   /**
    * @param {import("../retry/cluster.js").Cluster} cluster
    * @param {string} name
-   * @param {Partial<import("../api/options.js").Terms>} terms
+   * @param {Partial<import("../protocol/values.js").Terms>} terms
    */
   constructor(
     cluster,

@@ -3,15 +3,14 @@
 
 "use strict";
 
-const { Addresses } = require("../transport/address.js");
+const { Nodes } = require("./nodes.js");
 const { Admission } = require("../admission/admission.js");
 const { judge, LIVEZ } = require("../protocol/responses.js");
-const { fs, performance, tls } = require("../platform/builtins.js");
+const { performance } = require("../platform/builtins.js");
 const { RetryLoop } = require("./loop.js");
-const { CleanupQueue } = require("../cleanup/queue.js");
 const { afterTurns } = require("../platform/clock.js");
 const { Exchange } = require("../transport/exchange.js");
-const { savedText } = require("../transport/credentials.js");
+const { trusting } = require("../transport/credentials.js");
 
 /**
  * @typedef {import("../transport/address.js").Address} Address
@@ -29,8 +28,6 @@ class Cluster {
    */
   id;
   admission = new Admission();
-  /** @type {CleanupQueue} */
-  cleanupQueue = new CleanupQueue(this);
   /** When a waiter borrowed a connection that it has not given back yet. */
   borrowedAt = -Infinity;
   /** @type {Set<() => void>} */
@@ -54,7 +51,7 @@ class Cluster {
       );
     }
     const trusted = secure && ca ? trusting(ca) : undefined;
-    this.addresses = new Addresses(urls, trusted);
+    this.addresses = new Nodes(urls, trusted);
     this.timeout = timeout;
     this.key = key;
     this.log = log;
@@ -186,20 +183,6 @@ class Cluster {
       this.log.debug(`the leader can't be reached at ${hint.name}`);
     }
   }
-}
-
-/**
- * The TLS settings for an own CA, made once for all connections.
- *
- * @param {string | URL} file
- */
-function trusting(file) {
-  // Nodes want P-256. Offering it first saves a round trip, which on a blocked
-  // event loop would take the handshake beyond the 10 s that a node allows.
-  const ecdhCurve = "P-256:X25519:P-384:P-521";
-  // As a string, an empty file would stand for the system's certificates.
-  const ca = Buffer.from(savedText(fs.readFileSync(file)));
-  return tls.createSecureContext({ ca, ecdhCurve });
 }
 
 exports.Cluster = Cluster;

@@ -1,8 +1,8 @@
-// The API key: where it comes from, and how it is changed.
+// The API key and the trusted CAs: where they come from, and how a key is changed.
 
 "use strict";
 
-const { fs } = require("../platform/builtins.js");
+const { fs, tls } = require("../platform/builtins.js");
 
 /** @typedef {import("../platform/log.js").Log} Log */
 
@@ -136,5 +136,19 @@ function readStart(file, bytesMax) {
   }
 }
 
+/**
+ * The TLS settings for an own CA, made once for all connections.
+ *
+ * @param {string | URL} file
+ */
+function trusting(file) {
+  // Nodes want P-256. Offering it first saves a round trip, which on a blocked
+  // event loop would take the handshake beyond the 10 s that a node allows.
+  const ecdhCurve = "P-256:X25519:P-384:P-521";
+  // As a string, an empty file would stand for the system's certificates.
+  const ca = Buffer.from(savedText(fs.readFileSync(file)));
+  return tls.createSecureContext({ ca, ecdhCurve });
+}
+
 exports.Key = Key;
-exports.savedText = savedText;
+exports.trusting = trusting;

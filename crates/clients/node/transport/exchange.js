@@ -9,12 +9,8 @@ const { SPARED_BY_WAITERS } = require("../platform/descriptors.js");
 const BODY_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
- * @typedef {object} Response a whole one
- * @property {number} status
- * @property {import("node:http").IncomingHttpHeaders} headers
- * @property {string} text
- *
- * @typedef {Error & { code?: string, rawPacket?: Buffer }} Failure
+ * @typedef {import("../protocol/responses.js").Failure} Failure
+ * @typedef {import("../protocol/responses.js").Response} Response
  */
 
 class Exchange {

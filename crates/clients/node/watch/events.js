@@ -4,7 +4,7 @@
 
 const { parse } = require("../protocol/responses.js");
 const { harmless } = require("../platform/log.js");
-const { isRecord } = require("../api/options.js");
+const { isRecord } = require("../protocol/values.js");
 
 /**
  * @typedef {import("../protocol/responses.js").Json} Json

@@ -9,7 +9,7 @@ const { afterTurns } = require("../platform/clock.js");
 
 /**
  * @typedef {import("../protocol/responses.js").Verdict} Verdict
- * @typedef {import("../transport/exchange.js").Failure} Failure
+ * @typedef {import("../protocol/responses.js").Failure} Failure
  */
 
 // A node sends a sign of life at least every 5 s.

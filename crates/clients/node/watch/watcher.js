@@ -64,7 +64,7 @@ class Watcher {
   /**
    * @param {import("../retry/cluster.js").Cluster} cluster
    * @param {{ name: string } | { prefix: string }} target
-   * @param {import("../api/options.js").WatchTerms} terms
+   * @param {import("../protocol/values.js").WatchTerms} terms
    */
   constructor(cluster, target, { renewals, outages, after, signal }) {
     this.#cluster = cluster;
