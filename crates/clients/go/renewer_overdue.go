@@ -1,29 +1,52 @@
 package lockstead
 
+// Overdue batches of renewals.
+//
+// A batch may go unanswered because its node is still working on earlier batches. Copies would only add to that work, so
+// the batch may wait for a while. Otherwise the batch is overdue after its hedge delay: the node may be down, or a proxy
+// may drop batches. Its sender then renews the locks in another way, but leaves the request open for a late answer.
+//
+// Each node has a record of how its batches went. The node gets no more batches while one is overdue, and for batchPause
+// after one has failed or was lost. An answered batch ends both early.
+
 import (
 	"context"
 	"time"
 )
 
-// busyTurnsMax is how many hedge delays a batch of renewals may take at a node that is busy with earlier ones.
-const busyTurnsMax = 3
+// busyDelaysMax is how many hedge delays a batch may wait at a node that is busy with earlier ones.
+const busyDelaysMax = 3
 
-// renewalHealth is how batches of renewals have fared at a node. Its moments are on the clock of now, and 0 means never.
+// renewalHealth is a node's record of its batches of renewals. Its moments are on the clock of now, and 0 means never.
+// The mutex of the node guards it.
 type renewalHealth struct {
-	answeredAt time.Duration // of the last one
-	provenAt   time.Duration // when the newest one that was answered had been sent
-	overdue    int           // that are still open
-	overdueAt  time.Duration // of the last one
-	lostAt     time.Duration // An overdue one was closed, and none was answered meanwhile.
+	answeredAt time.Duration // when the last answer came
+	provenAt   time.Duration // when the newest answered batch was sent, so batches worked then
+	overdue    int           // how many overdue batches are still open
+	overdueAt  time.Duration // when a batch last became overdue
+	lostAt     time.Duration // when an overdue batch was last given up while the node was silent
 }
 
-// takesRenewalBatches is false for a while after a batch has failed here, and while one of renewals is overdue. An answer
-// to another one ends both.
+func (h *renewalHealth) hasAnsweredSince(moment time.Duration) bool { return h.answeredAt > moment }
+
+func (h *renewalHealth) noteAnswer(sent time.Duration) {
+	h.answeredAt = now()
+	h.provenAt = max(h.provenAt, sent)
+}
+
+func (h *renewalHealth) noteOverdue(at time.Duration) {
+	h.overdue++
+	h.overdueAt = at
+}
+
+// takesRenewalBatches says whether this node may get a batch of renewals now.
 func (n *node) takesRenewalBatches() bool {
 	h := n.history()
-	isSilent := h.renewals.overdue > 0 && h.renewals.answeredAt <= h.renewals.overdueAt
+	isSilent := h.renewals.overdue > 0 && !h.renewals.hasAnsweredSince(h.renewals.overdueAt)
 	failedAt := max(h.batchFailedAt, h.renewals.lostAt)
-	return !isSilent && (h.renewals.provenAt > failedAt || !isWithin(failedAt, batchPause))
+	hasRecovered := h.renewals.provenAt > failedAt
+	isPaused := isWithin(failedAt, batchPause) && !hasRecovered
+	return !isSilent && !isPaused
 }
 
 // hasOvertaken says whether the node has answered a batch of renewals that was sent well after this moment.
@@ -31,44 +54,60 @@ func (n *node) hasOvertaken(sent, hedgeDelay time.Duration) bool {
 	return n.history().renewals.provenAt > sent+hedgeDelay/2
 }
 
-// isBusy says whether a batch of renewals that was sent at this moment only waits for its turn. A copy would then make
-// the queue longer, at whichever node.
+// isBusy says whether a batch of renewals that was sent at this moment only waits for its turn.
 func (n *node) isBusy(sent, hedgeDelay time.Duration) bool {
-	return isWithin(sent, busyTurnsMax*hedgeDelay) && isWithin(n.history().renewals.answeredAt, hedgeDelay) &&
-		!n.hasOvertaken(sent, hedgeDelay)
+	mayWaitLonger := isWithin(sent, busyDelaysMax*hedgeDelay)
+	isAnswering := isWithin(n.history().renewals.answeredAt, hedgeDelay)
+	return mayWaitLonger && isAnswering && !n.hasOvertaken(sent, hedgeDelay)
 }
 
-// sendRenewals is sendBatch for renewals. After a silence as long as hedgeDelay the batch is overdue, unless its node is busy.
-// onOverdue is called then, with a context that ends with the request, and sendRenewals waits for it.
+// sendRenewals is sendBatch for renewals, and keeps the node's record. If the batch becomes overdue, another goroutine calls
+// onOverdue, with a context that ends with the request. sendRenewals returns only after onOverdue has.
 func (c *Client) sendRenewals(ctx context.Context, b *batch, hedgeDelay time.Duration,
 	onOverdue func(open context.Context, silence time.Duration)) *exchange {
-	open, end := context.WithCancel(ctx)
-	sent, overdueAt := now(), make(chan time.Duration, 1)
-	watch := time.AfterFunc(hedgeDelay, func() {
-		defer close(overdueAt)
-		for b.node.isBusy(sent, hedgeDelay) && sleep(open, hedgeDelay) == nil {
-		}
-		if open.Err() == nil {
-			at := now()
-			b.node.note(func(h *health) { h.renewals.overdue, h.renewals.overdueAt = h.renewals.overdue+1, at })
-			onOverdue(open, at-sent)
-			overdueAt <- at
+	open, endOpen := context.WithCancel(ctx)
+	sent := now()
+	var overdueAt time.Duration // 0 unless the batch became overdue; read it only after checked is closed
+	checked := make(chan struct{})
+	timer := time.AfterFunc(hedgeDelay, func() {
+		defer close(checked)
+		if b.node.awaitOverdue(open, sent, hedgeDelay) {
+			overdueAt = now()
+			b.node.note(func(h *health) { h.renewals.noteOverdue(overdueAt) })
+			onOverdue(open, overdueAt-sent)
 		}
 	})
+
 	whole := c.sendBatch(ctx, b)
-	wasClosed := whole.err != nil && ctx.Err() != nil
-	if end(); whole.err == nil {
-		b.node.note(func(h *health) { h.renewals.answeredAt, h.renewals.provenAt = now(), max(h.renewals.provenAt, sent) })
+	isAnswered := whole.err == nil
+	wasGivenUp := !isAnswered && ctx.Err() != nil // This comes before endOpen, after which onOverdue may end ctx.
+	endOpen()
+	if isAnswered {
+		b.node.note(func(h *health) { h.renewals.noteAnswer(sent) })
 	}
-	if watch.Stop() {
-		return whole
+
+	if hasFired := !timer.Stop(); hasFired {
+		<-checked
 	}
-	if at, wasOverdue := <-overdueAt; wasOverdue {
+	if wasOverdue := overdueAt != 0; wasOverdue {
 		b.node.note(func(h *health) {
-			if h.renewals.overdue--; wasClosed && whole.isConnected.Load() && h.renewals.answeredAt <= at {
+			h.renewals.overdue--
+			mayHaveArrived := whole.isConnected.Load()
+			isLost := wasGivenUp && mayHaveArrived && !h.renewals.hasAnsweredSince(overdueAt)
+			if isLost {
 				h.renewals.lostAt = now()
 			}
 		})
 	}
 	return whole
+}
+
+// awaitOverdue waits while the node is busy with earlier batches. It returns false if the request has ended by then.
+func (n *node) awaitOverdue(open context.Context, sent, hedgeDelay time.Duration) bool {
+	for n.isBusy(sent, hedgeDelay) {
+		if sleep(open, hedgeDelay) != nil {
+			return false
+		}
+	}
+	return open.Err() == nil
 }
