@@ -105,16 +105,20 @@ func (l *lane) takesBatches(n *node) bool {
 
 // requestsAllowed is how many requests a lane may have open now.
 func (c *Client) requestsAllowed(l *lane, takesBatches bool) int {
+	isFarWithoutLoad := c.admission.isFar.Load() && l.underWay <= farTriesMax
 	switch {
 	case l.isOfRenewals:
 		return math.MaxInt
 	case !takesBatches:
 		return batchOperationsMax
-	case c.admission.isFar.Load() && l.underWay <= farTriesMax && !l.isSilent:
+	case isFarWithoutLoad && !l.isSilent:
 		return farRequestsMax
 	}
 	return requestsMax
 }
+
+// hasAnsweredSince says whether the node has answered a batch of this lane at or after this moment.
+func (l *lane) hasAnsweredSince(moment time.Duration) bool { return l.answeredAt >= moment }
 
 func (l *lane) pop() *try {
 	x := l.queue[0]
@@ -149,10 +153,15 @@ func (c *Client) gather(l *lane) {
 		b.tries = make([]*try, 0, min(len(l.queue), batchOperationsMax))
 		for l.dropClosed(); len(l.queue) > 0; l.dropClosed() {
 			x := l.queue[0]
-			if b.size > 0 && x.key != b.key || !b.add(x.path, x.body) {
+			if hasOtherKey := b.size > 0 && x.key != b.key; hasOtherKey {
 				break
 			}
-			b.node, b.key, b.tries = x.node, x.key, append(b.tries, l.pop())
+			if wasAdded := b.add(x.path, x.body); !wasAdded {
+				break
+			}
+			b.node = x.node
+			b.key = x.key
+			b.tries = append(b.tries, l.pop())
 		}
 	})
 	c.sendTries(l, b)
@@ -211,27 +220,39 @@ func (c *Client) sendWithinGrace(x *try) {
 func (c *Client) sendAndNoteSilence(ctx context.Context, l *lane, b *batch) *exchange {
 	sent := now()
 	silence := time.AfterFunc(b.node.answerTime(), func() {
-		c.update(l, func(l *lane) { l.isSilent = l.isSilent || l.answeredAt < sent })
+		c.update(l, func(l *lane) {
+			if !l.hasAnsweredSince(sent) {
+				l.isSilent = true
+			}
+		})
 	})
 	defer silence.Stop()
 	ctx, cancel := context.WithTimeoutCause(ctx, grace, errSilent)
 	defer cancel()
 	whole := c.sendBatch(ctx, b)
 	if whole.status != 0 {
-		c.update(l, func(l *lane) { l.isSilent, l.answeredAt = false, now() })
+		c.update(l, func(l *lane) {
+			l.isSilent = false
+			l.answeredAt = now()
+		})
 	}
 	return whole
 }
 
+// sendProbe sends one try alone while batches are silent. If the node decides it and the batches stay silent, the node gets
+// no batches for a while.
 func (c *Client) sendProbe(l *lane, x *try) {
 	c.sendWithinGrace(x)
-	isDecided, endedAt := x.err == nil || x.err.Kind != ErrUnavailable, now()
+	isDecided := x.err == nil || x.err.Kind != ErrUnavailable
+	endedAt := now()
 	x.end()
 	if isDecided {
 		time.Sleep(probeLead)
 	}
 	c.update(l, func(l *lane) {
-		if l.hasProbe = false; isDecided && l.isSilent && l.answeredAt < endedAt {
+		l.hasProbe = false
+		areBatchesLost := l.isSilent && !l.hasAnsweredSince(endedAt)
+		if isDecided && areBatchesLost {
 			l.isSilent = false
 			x.node.note(func(h *health) { h.batchFailedAt = now() })
 		}
