@@ -4,7 +4,7 @@
 "use strict";
 
 const { CANCEL, deadlineOf } = require("../protocol/responses.js");
-const { STALE } = require("../retry/loop.js");
+const { STALE } = require("../retry/options.js");
 const { endsWithin, now } = require("../platform/clock.js");
 const { UnavailableError } = require("../protocol/errors.js");
 

@@ -13,7 +13,7 @@ const { UnavailableError } = require("../protocol/errors.js");
 const { outsideTask } = require("../registry/task.js");
 
 /**
- * @typedef {import("../retry/loop.js").RetryOptions} RetryOptions
+ * @typedef {import("../retry/options.js").RetryOptions} RetryOptions
  *
  * @typedef {object} CleanupTask
  * @property {string} path

@@ -23,7 +23,7 @@ class KeepCheck {
   /**
    * @param {string} name
    * @param {number} keep
-   * @param {import("../retry/loop.js").RetryOptions} options the time of the acquire
+   * @param {import("../retry/options.js").RetryOptions} options the time of the acquire
    */
   async check(name, keep, options) {
     if (keep <= this.#longestPassed) return;

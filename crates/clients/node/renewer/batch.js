@@ -136,7 +136,7 @@ class Batch {
     this.#handBack(odd);
   }
 
-  /** @param {import("../retry/loop.js").Try} attempt */
+  /** @param {import("../retry/options.js").Try} attempt */
   #takeSilence({ started, exchange }) {
     // Whatever has silenced this connection may have hit the idle ones too.
     if (this.#address.answeredAt < started) this.#address.closeIdle();

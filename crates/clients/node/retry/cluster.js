@@ -61,7 +61,7 @@ class Cluster {
    * Resolves to the reply that decided the call.
    *
    * @param {string} path
-   * @param {import("./loop.js").RetryOptions} [options]
+   * @param {import("./options.js").RetryOptions} [options]
    */
   call(path, options = {}) {
     return new RetryLoop(this, path, options).reply;
@@ -72,7 +72,7 @@ class Cluster {
    * under way, and that time counts towards the timeout.
    *
    * @param {string} path
-   * @param {import("./loop.js").RetryOptions} options
+   * @param {import("./options.js").RetryOptions} options
    */
   callInTurn(path, options) {
     const started = performance.now();

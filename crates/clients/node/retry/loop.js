@@ -13,11 +13,9 @@
 
 const {
   ACQUIRE,
-  CANCEL,
   deadlineOf,
   judge,
   LIVEZ,
-  namesOf,
   RELEASE,
 } = require("../protocol/responses.js");
 const {
@@ -25,7 +23,7 @@ const {
   performance,
   setTimeout,
 } = require("../platform/builtins.js");
-const { afterReading, afterTurns, now } = require("../platform/clock.js");
+const { now } = require("../platform/clock.js");
 const {
   SPARED_BY_ACQUIRES,
   SPARED_BY_WAITERS,
@@ -34,67 +32,25 @@ const { refusal, UnavailableError } = require("../protocol/errors.js");
 const { Exchange } = require("../transport/exchange.js");
 const { harmless } = require("../platform/log.js");
 const { addAbortAction, removeAbortAction } = require("../platform/signals.js");
+const { Hedging } = require("./hedging.js");
+const { HEDGE_DELAY, PAUSE_MIN, STALE } = require("./options.js");
+const { Request } = require("./request.js");
+const { TryTimers } = require("./timers.js");
 
 /**
  * @typedef {import("../transport/address.js").Address} Address
  * @typedef {import("../protocol/responses.js").Json} Json
  * @typedef {import("../protocol/responses.js").Reply} Reply
  * @typedef {import("../protocol/responses.js").Verdict} Verdict
- *
- * @typedef {object} RetryOptions
- * @property {Json} [body] makes it a POST
- * @property {URLSearchParams} [query]
- * @property {Address} [address] where its first try goes. Default: the best one
- * @property {number} [started] when its time began, by performance.now()
- * @property {number} [wait] its time before `timeout` begins
- * @property {boolean} [queues] it waits at a node for a lock, during `wait`
- * @property {string} [holds] the header `lockstead-holds` of a try that waits
- * @property {import("../admission/admission.js").AdmissionEntry} [entry] the admission of an acquire
- * @property {number} [timeout] default: that of the client
- * @property {number} [hedgeDelay] the silence after which the next try starts
- * @property {boolean} [persists] it goes on even if the endpoints look wrong
- * @property {boolean} [hedgesEagerly] it sends more copies to a single endpoint,
- *   where any of them may lead to a dead host
- * @property {boolean} [mustBeValid] a renewal that has run out is no answer
- * @property {Json} [done] the answer if another try has ended the lock
- * @property {boolean} [background] it doesn't keep the program running
- * @property {boolean} [isCleanup] a try that can't connect is closed early, since
- *   it would keep the program running
- * @property {boolean} [mayBeLate] a release whose token nobody else can have. Its
- *   time in the queue doesn't run while the event loop is blocked
- * @property {AbortSignal} [signal]
- * @property {(trouble: string) => void} [onTrouble] all endpoints have had some
- * @property {(verdict: Verdict) => void} [onFailure] a try has decided nothing
- * @property {(attempt: Try) => void} [onSlow] a try is silent for longer than
- *   `hedgeDelay`
- *
- * @typedef {object} Try
- * @property {Address} address
- * @property {Exchange} exchange
- * @property {boolean} isGreeting it only asks for the id of the cluster
- * @property {string | undefined} key
- * @property {Json | undefined} body
- * @property {number} started
- * @property {number} wait how long it may wait for the lock
- * @property {boolean} waitsOn the call has more time to wait than this try
- * @property {boolean} isBorrowing see `#mayBorrow`
- * @property {"young" | "slow" | "stale"} age
- * @property {(() => void)[]} timers
+ * @typedef {import("./options.js").RetryOptions} RetryOptions
+ * @typedef {import("./options.js").Try} Try
  */
 
-const HEDGE_DELAY = 1_000;
-// A node answers within 5 s. Only a try that is older than this is given up.
-const STALE = 6_000;
-const PAUSE_MIN = 50;
 // The longest wait of one try. Only its answer shows that its connection lives.
 const POLL_MAX = 5_000;
 // The same for a try that borrows a connection.
 const BRIEF_POLL = 5;
 const HELD_CODES = ["held", "done", "already_done"];
-const EXTRA_TRIES_MAX = 2;
-// How many more tries may be open with eager hedging. The hedge delay doubles after
-// them, so that a late answer still finds its try.
-const EAGER_TRIES = 6;
 
 class RetryLoop {
   /** @type {Promise<Reply>} */
@@ -108,26 +64,20 @@ class RetryLoop {
   #path;
   #options;
   #created = performance.now();
-  #key;
-  /** @type {Set<string | undefined>} */
-  #refusedKeys = new Set();
+  #request;
+  #hedging;
+  #timers = new TryTimers({
+    onSlow: (attempt, trouble) => this.#takeSlow(attempt, trouble),
+    onStale: () => this.#takeStale(),
+    onDead: (attempt, trouble) => this.#takeDead(attempt, trouble),
+  });
   /** @type {Set<Try>} */
   #open = new Set();
   /** @type {Set<Address>} */
   #askedThisRound = new Set();
   #rounds = 0;
-  /** @type {Map<Address, number>} */
-  #abandonedWaits = new Map();
-  /** @type {Map<Address, number>} */
-  #slowTries = new Map();
   /** @type {Map<Address, Verdict>} */
   #troubles = new Map();
-  /**
-   * Until when each overloaded address is left alone.
-   *
-   * @type {Map<Address, number>}
-   */
-  #restsUntil = new Map();
   /**
    * No try waits until one has found the lock held. The acquire of a free lock
    * then keeps its place until the answer.
@@ -159,7 +109,8 @@ class RetryLoop {
     this.#cluster = cluster;
     this.#path = path;
     this.#options = options;
-    this.#key = cluster.key.secret;
+    this.#request = new Request(cluster, path, options.body);
+    this.#hedging = new Hedging(cluster.addresses, this.#open, options);
     this.#triesFirst = options.entry?.isBusy ?? false;
     this.reply = new Promise((resolve, reject) => {
       this.#resolve = resolve;
@@ -209,17 +160,6 @@ class RetryLoop {
     }
   }
 
-  /** The lock that the answer must be about, if there is one. */
-  get #name() {
-    const { body } = this.#options;
-    return body && this.#path !== CANCEL ? namesOf(body)[0] : undefined;
-  }
-
-  /** @returns {string[] | undefined} */
-  get #pool() {
-    return this.#path === ACQUIRE ? this.#options.body?.any_of : undefined;
-  }
-
   get #elapsed() {
     return performance.now() - (this.#options.started ?? this.#created);
   }
@@ -256,17 +196,14 @@ class RetryLoop {
       if (open.every((one) => one.age === "stale")) this.#giveUp();
       return;
     }
-    for (const [address, until] of this.#restsUntil) {
-      if (until <= performance.now()) this.#restsUntil.delete(address);
-    }
-    const all = this.#cluster.addresses.inOrder();
-    const free = all.filter((address) => this.#hasRoomAt(address));
+    const free = this.#hedging.freeAddresses();
     let address = free.find((one) => !this.#askedThisRound.has(one));
     if (!address) {
       if (nextRound === "after a pause") return this.#pauseRound();
       this.#askedThisRound.clear();
       [address] = free;
-      if (!address && this.#restsUntil.size > 0) return this.#pauseRound();
+      if (!address && this.#hedging.restLeft < Infinity)
+        return this.#pauseRound();
       if (!address) return;
     }
     const earlier = open.filter((one) => one.address === address);
@@ -274,7 +211,7 @@ class RetryLoop {
       // Whatever has silenced that connection may have hit the idle ones too,
       // unless one of them has been answered since.
       if (address.answeredAt < earlier[0].started) address.closeIdle();
-      if (this.#isFull) this.#close(earlier[0]);
+      if (this.#hedging.isFull) this.#close(earlier[0]);
     }
     this.#start(address);
     // A second try at a silent address must not hold up the other addresses.
@@ -285,28 +222,6 @@ class RetryLoop {
     }
   }
 
-  get #hedgesEagerly() {
-    return (
-      this.#options.hedgesEagerly && this.#cluster.addresses.given.length === 1
-    );
-  }
-
-  /** Whether no address may get a second try beside an open one. */
-  get #isFull() {
-    const addresses = Array.from(this.#open, (one) => one.address);
-    const extra = addresses.length - new Set(addresses).size;
-    return extra >= EXTRA_TRIES_MAX + (this.#hedgesEagerly ? EAGER_TRIES : 0);
-  }
-
-  /** @param {Address} address */
-  #hasRoomAt(address) {
-    if (this.#restsUntil.has(address)) return false;
-    const there = [...this.#open].filter((one) => one.address === address);
-    if (there.length === 0) return true;
-    if (there.some((one) => one.age === "young")) return false;
-    return !this.#isFull || there[0].age === "stale";
-  }
-
   #pauseRound() {
     if (this.#pause) return;
     const { hedgeDelay = HEDGE_DELAY, background } = this.#options;
@@ -315,7 +230,7 @@ class RetryLoop {
       this.#pause = undefined;
       this.#advance("at once");
     };
-    const rest = Math.min(...this.#restsUntil.values()) - performance.now();
+    const rest = this.#hedging.restLeft;
     // The end of a wait gets its try, even if the timeout is short.
     const untilEnd = this.#waitLeft || Infinity;
     const pause = Math.min(longest * (1 - Math.random() / 2), rest, untilEnd);
@@ -329,7 +244,8 @@ class RetryLoop {
    *   of another one as well, so a client that has no id yet greets a node first
    */
   #start(address, isGreeting = !this.#cluster.id) {
-    const { query, background, isCleanup, holds } = this.#options;
+    const { query, background, isCleanup, holds, hedgeDelay } = this.#options;
+    const { isEager } = this.#hedging;
     const waitLeft = isGreeting ? 0 : this.#waitLeft;
     const isBorrowing = waitLeft > 0 && this.#mayBorrow();
     const longest = isBorrowing ? BRIEF_POLL : POLL_MAX;
@@ -341,7 +257,7 @@ class RetryLoop {
     }
     const path = isGreeting ? LIVEZ : this.#path + (query ? `?${query}` : "");
     const body = isGreeting ? undefined : this.#body(wait, waitsOn);
-    const headers = this.#cluster.headers(this.#key);
+    const headers = this.#cluster.headers(this.#request.key);
     if (wait > 0 && holds) headers["lockstead-holds"] = holds;
     const sparedIfBusy =
       wait > 0 && !isBorrowing ? SPARED_BY_WAITERS : SPARED_BY_ACQUIRES;
@@ -358,7 +274,7 @@ class RetryLoop {
         spares: this.#options.entry?.isBusy ? sparedIfBusy : 0,
       }),
       isGreeting,
-      key: this.#key,
+      key: this.#request.key,
       body,
       started: performance.now(),
       wait,
@@ -370,9 +286,9 @@ class RetryLoop {
     this.#open.add(attempt);
     this.#askedThisRound.add(address);
     this.#cluster.addresses.asking(address);
-    if (wait > 0) this.#watchWait(attempt);
-    else this.#watchAge(attempt);
-    if (isCleanup) this.#watchConnecting(attempt);
+    if (wait > 0) this.#timers.watchWait(attempt, this.#timeLeft);
+    else this.#timers.watchAge(attempt, { hedgeDelay, isEager });
+    if (isCleanup) this.#timers.watchConnecting(attempt);
     attempt.exchange.outcome
       .then((outcome) => this.#take(attempt, outcome))
       .catch((error) => this.cancel(error));
@@ -395,8 +311,8 @@ class RetryLoop {
    * @param {boolean} waitsOn
    */
   #body(wait, waitsOn) {
-    const { body, queues } = this.#options;
-    if (!queues) return body;
+    const { body } = this.#request;
+    if (!this.#options.queues) return body;
     return { ...body, wait_ms: wait, continued: waitsOn || undefined };
   }
 
@@ -406,81 +322,31 @@ class RetryLoop {
     return { ...body, queued_ms: Math.floor(this.#elapsed) };
   }
 
-  /** @param {Try} attempt */
-  #watchAge(attempt) {
-    const { address, exchange, timers } = attempt;
-    const { hedgeDelay = HEDGE_DELAY, background } = this.#options;
-    const slowTries = this.#slowTries.get(address) ?? 0;
-    const doublings = this.#hedgesEagerly
-      ? Number(slowTries > EAGER_TRIES)
-      : slowTries;
-    const delay = Math.min(hedgeDelay * 2 ** doublings, STALE);
-    const onStale = () => {
-      attempt.age = "stale";
-      // A connecting socket keeps the program running, even after unref().
-      const connects = [...this.#open].every(
-        (one) => !one.exchange.isConnected,
-      );
-      if (background && connects) this.#giveUp();
-      else this.#advance("at once");
-    };
-    let { steps } = exchange;
-    const onSlow = () => {
-      // On a blocked event loop, a new connection takes one step in each turn.
-      const wasBlocked = performance.now() - attempt.started > 1.5 * delay;
-      if (wasBlocked && exchange.steps > steps) {
-        steps = exchange.steps;
-        timers.push(afterReading(delay, onSlow));
-        return;
-      }
-      attempt.age = "slow";
-      timers.push(afterTurns(STALE - delay, onStale));
-      this.#slowTries.set(address, slowTries + 1);
-      const what = exchange.isConnected ? "answer" : "connection";
-      const trouble = `no ${what} within ${Math.round(delay)} ms`;
-      this.#note(address, { trouble }, attempt.started);
-      this.#options.onSlow?.(attempt);
-      this.#advance("at once");
-    };
-    timers.push(afterReading(delay, onSlow));
+  /**
+   * @param {Try} attempt
+   * @param {string} trouble
+   */
+  #takeSlow(attempt, trouble) {
+    this.#note(attempt.address, { trouble }, attempt.started);
+    this.#options.onSlow?.(attempt);
+    this.#advance("at once");
   }
 
-  /** @param {Try} attempt */
-  #watchWait(attempt) {
-    const { address, exchange, wait, timers } = attempt;
-    const abandoned = this.#abandonedWaits.get(address) ?? 0;
-    /** @param {string} trouble */
-    const abandon = (trouble) => {
-      this.#close(attempt);
-      this.#abandonedWaits.set(address, abandoned + 1);
-      address.closeIdle();
-      this.#note(address, { trouble });
-      this.#advance("after a pause");
-    };
-    const soon = wait + address.silenceMax(abandoned);
-    // A try that no other could follow is heard out.
-    const limit = soon < this.#timeLeft ? soon : wait + STALE;
-    const trouble = `no answer within ${Math.round(limit)} ms`;
-    timers.push(afterTurns(limit, () => abandon(trouble)));
-    // A node that takes no connection is left without sitting out the wait.
-    const checkConnection = () => {
-      if (!exchange.isConnected) abandon("no connection");
-    };
-    timers.push(
-      afterTurns(HEDGE_DELAY + address.silenceMax(abandoned), checkConnection),
-    );
+  #takeStale() {
+    // A connecting socket keeps the program running, even after unref().
+    const connects = [...this.#open].every((one) => !one.exchange.isConnected);
+    if (this.#options.background && connects) this.#giveUp();
+    else this.#advance("at once");
   }
 
-  /** @param {Try} attempt */
-  #watchConnecting(attempt) {
-    const { address, exchange, timers } = attempt;
-    const check = () => {
-      if (exchange.isConnected) return;
-      this.#close(attempt);
-      this.#note(address, { trouble: "no connection" });
-      this.#advance("after a pause");
-    };
-    timers.push(afterReading(address.silenceMax(), check));
+  /**
+   * @param {Try} attempt
+   * @param {string} trouble
+   */
+  #takeDead(attempt, trouble) {
+    this.#close(attempt);
+    this.#note(attempt.address, { trouble });
+    this.#advance("after a pause");
   }
 
   /**
@@ -492,7 +358,7 @@ class RetryLoop {
     if (!this.#forget(attempt)) return;
     const found = isGreeting
       ? judge(outcome, LIVEZ)
-      : judge(outcome, this.#path, this.#pool ?? this.#name);
+      : judge(outcome, this.#path, this.#request.pool ?? this.#request.name);
     if (attempt.isBorrowing) this.#cluster.borrowedAt = -Infinity;
     if ("code" in outcome && outcome.code === "EMFILE") {
       // The lack of file descriptors says nothing about the address.
@@ -528,7 +394,7 @@ class RetryLoop {
     for (const other of this.#open) {
       if (other.isGreeting && this.#cluster.id) this.#close(other);
     }
-    this.#slowTries.delete(address);
+    this.#timers.reset(address);
     this.#start(address, false);
   }
 
@@ -572,14 +438,14 @@ class RetryLoop {
       if (!this.#allEndpoints("isClockAhead"))
         return this.#advance("after a pause");
     }
-    if (this.#mend(attempt, error)) return this.#start(address);
+    if (this.#request.mend(attempt, error)) return this.#start(address);
     if (error.code === "not_holder" && this.#options.done) {
       return this.#takeNotHolder(attempt, error);
     }
     if (error.code === "other_use" && this.#path === RELEASE) {
       return this.#takeOtherUse(attempt, error);
     }
-    this.cancel(refusal(error, this.#name, this.#pool));
+    this.cancel(refusal(error, this.#request.name, this.#request.pool));
   }
 
   /**
@@ -594,7 +460,7 @@ class RetryLoop {
     const mayRepeat =
       typeof use_number === "number" && !this.#options.isCleanup;
     if (!mayRepeat) return this.cancel(refusal(error));
-    this.#options = { ...this.#options, body: { ...body, use_number } };
+    this.#request.body = { ...body, use_number };
     if (this.#timeLeft > 0) return this.#start(address);
     this.#troubles.set(address, { trouble: harmless(message) });
     this.#advance("at once");
@@ -614,33 +480,12 @@ class RetryLoop {
     if (others.length > 0 && areLater && !this.mayHaveTakenEffect) return;
     this.#end();
     if (this.mayHaveTakenEffect) this.#countAsDone();
-    else this.#reject(refusal(error, this.#name));
+    else this.#reject(refusal(error, this.#request.name));
   }
 
   #countAsDone() {
     this.#end();
     this.#resolve({ answer: this.#options.done ?? {}, sent: now() });
-  }
-
-  /**
-   * Changes the request if that may cure a refusal, and says whether it has.
-   *
-   * @param {Try} attempt
-   * @param {NonNullable<Verdict["error"]>} error
-   */
-  #mend({ address, key, body, started }, { code, field }) {
-    if (field === "zone_rule" && body?.zone_rule) {
-      // The node can't parse the rule. The request keeps its id, since another
-      // try may have got the lock.
-      const plain = { ...this.#options.body, zone_rule: undefined };
-      this.#options = { ...this.#options, body: plain };
-      return true;
-    }
-    if (code === "not_found") return this.#cluster.dropPrefix(address, started);
-    if (code !== "unauthenticated" && code !== "forbidden") return false;
-    const other = this.#cluster.key.other(this.#refusedKeys.add(key));
-    this.#key = other ?? this.#key;
-    return other !== undefined;
   }
 
   /**
@@ -667,9 +512,7 @@ class RetryLoop {
     }
     // Only acquires rest: a holder can't afford the pause.
     if (verdict.retryAfter && this.#path === ACQUIRE && !isGreeting) {
-      const rest =
-        Math.min(verdict.retryAfter, STALE) * (1 + Math.random() / 2);
-      this.#restsUntil.set(address, performance.now() + rest);
+      this.#hedging.rest(address, verdict.retryAfter);
     }
     this.#options.onFailure?.(verdict);
     this.#note(address, verdict);
@@ -738,6 +581,3 @@ class RetryLoop {
 }
 
 exports.RetryLoop = RetryLoop;
-exports.HEDGE_DELAY = HEDGE_DELAY;
-exports.PAUSE_MIN = PAUSE_MIN;
-exports.STALE = STALE;

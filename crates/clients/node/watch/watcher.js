@@ -10,7 +10,7 @@ const {
   performance,
   setTimeout,
 } = require("../platform/builtins.js");
-const { HEDGE_DELAY, PAUSE_MIN, STALE } = require("../retry/loop.js");
+const { HEDGE_DELAY, PAUSE_MIN, STALE } = require("../retry/options.js");
 const { refusal, UnavailableError } = require("../protocol/errors.js");
 const { decode, LineTooLongError, Parser } = require("./events.js");
 const { harmless } = require("../platform/log.js");
