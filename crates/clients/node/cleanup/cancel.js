@@ -48,9 +48,7 @@ class CleanupCancel {
   }
 
   get #wait() {
-    const roundTrips = this.#cluster.addresses.given.map(
-      (one) => one.roundTrip,
-    );
+    const roundTrips = this.#cluster.nodes.given.map((one) => one.roundTrip);
     return Math.min(WAIT_MIN + 4 * Math.max(...roundTrips), STALE);
   }
 

@@ -115,7 +115,7 @@ class Batch {
       return this.#fail();
     }
     this.#endPause();
-    const { id, addresses } = this.#cluster;
+    const { id, nodes } = this.#cluster;
     /** @type {Set<Lease>} */
     const odd = new Set();
     for (const [index, lease] of leases.entries()) {
@@ -129,7 +129,7 @@ class Batch {
         this.#waiting.delete(lease);
         this.#listener.onNotHolder(lease, error.message);
       } else {
-        if (verdict.trouble) addresses.failed(this.#address);
+        if (verdict.trouble) nodes.failed(this.#address);
         if (!verdict.isDown) odd.add(lease);
       }
     }
@@ -141,7 +141,7 @@ class Batch {
     // Whatever has silenced this connection may have hit the idle ones too.
     if (this.#address.answeredAt < started) this.#address.closeIdle();
     if (this.#isHandedBack) return;
-    this.#cluster.addresses.failed(this.#address);
+    this.#cluster.nodes.failed(this.#address);
     if (exchange.mayHaveArrived) {
       this.#pausedAt = this.#address.batchFailedAt = performance.now();
     }

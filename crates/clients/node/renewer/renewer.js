@@ -119,7 +119,7 @@ class Renewer {
   /** @param {number} time */
   #renewWhatIsDue(time) {
     while (this.#nextTurn <= time) {
-      const address = this.#cluster.addresses.forBatch();
+      const address = this.#cluster.nodes.forBatch();
       const leases = address ? this.#joiners.peek(time, OPERATIONS_MAX) : [];
       if (address && leases.length > 1) {
         this.#renewTogether(address, fitting(leases));
@@ -169,7 +169,7 @@ class Renewer {
    */
   #tryAgain(leases, odd) {
     const time = now();
-    const isOutage = this.#cluster.addresses.forBatch()?.hasJustFailed;
+    const isOutage = this.#cluster.nodes.forBatch()?.hasJustFailed;
     // In an outage one lease goes alone, as a probe. It finds out which address
     // works, also the leader's own, and reports the trouble.
     const probe = isOutage && this.#loops.size === 0 ? leases[0] : undefined;

@@ -51,7 +51,7 @@ class Cluster {
       );
     }
     const trusted = secure && ca ? trusting(ca) : undefined;
-    this.addresses = new Nodes(urls, trusted);
+    this.nodes = new Nodes(urls, trusted);
     this.timeout = timeout;
     this.key = key;
     this.log = log;
@@ -112,7 +112,7 @@ class Cluster {
     if (!cluster) return verdict;
     this.id ??= cluster;
     if (cluster === this.id && error?.code !== "wrong_cluster") {
-      if (leader) this.addresses.leaderIs(leader);
+      if (leader) this.nodes.leaderIs(leader);
       return verdict;
     }
     if (address.isHint) {
@@ -147,7 +147,7 @@ class Cluster {
    * @param {() => void} wake
    */
   wantHint(wake) {
-    const { hint } = this.addresses;
+    const { hint } = this.nodes;
     if (!hint || hint.isVerified) return;
     this.#hintWanted.add(wake);
     if (this.#hintCheck?.hint === hint) return;
@@ -176,7 +176,7 @@ class Cluster {
     if (this.#hintCheck !== check) return;
     this.#hintCheck = undefined;
     if (answer && cluster === this.id) {
-      this.addresses.answered(hint);
+      this.nodes.answered(hint);
       for (const wake of [...this.#hintWanted]) wake();
     } else {
       hint.checkFailedAt = performance.now();

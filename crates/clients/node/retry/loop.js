@@ -110,13 +110,13 @@ class RetryLoop {
     this.#path = path;
     this.#options = options;
     this.#request = new Request(cluster, path, options.body);
-    this.#hedging = new Hedging(cluster.addresses, this.#open, options);
+    this.#hedging = new Hedging(cluster.nodes, this.#open, options);
     this.#triesFirst = options.entry?.isBusy ?? false;
     this.reply = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
       options.signal?.throwIfAborted();
-      const best = options.address ?? cluster.addresses.inOrder()[0];
+      const best = options.address ?? cluster.nodes.inOrder()[0];
       this.#start(best);
       // All endpoints have just failed others, such as this renewal's batch.
       if (options.persists && best.hasJustFailed)
@@ -155,7 +155,7 @@ class RetryLoop {
     for (const { address, exchange, wait, started } of this.#open) {
       const isWaiting = wait > 0 && exchange.mayHaveArrived;
       if (!isWaiting && address.answeredAt < started) {
-        this.#cluster.addresses.passOver(address);
+        this.#cluster.nodes.passOver(address);
       }
     }
   }
@@ -179,7 +179,7 @@ class RetryLoop {
 
   /** @param {"trouble" | "isStranger" | "isMisconfigured" | "isClockAhead"} finding */
   #allEndpoints(finding) {
-    const { given } = this.#cluster.addresses;
+    const { given } = this.#cluster.nodes;
     return given.every((address) => this.#troubles.get(address)?.[finding]);
   }
 
@@ -263,7 +263,7 @@ class RetryLoop {
       wait > 0 && !isBorrowing ? SPARED_BY_WAITERS : SPARED_BY_ACQUIRES;
     // The time to connect must not cost a waiter its place.
     const content = body && (() => this.#withQueuedTime(body));
-    this.#cluster.addresses.refreshNames();
+    this.#cluster.nodes.refreshNames();
     /** @type {Try} */
     const attempt = {
       address,
@@ -285,7 +285,7 @@ class RetryLoop {
     };
     this.#open.add(attempt);
     this.#askedThisRound.add(address);
-    this.#cluster.addresses.asking(address);
+    this.#cluster.nodes.asking(address);
     if (wait > 0) this.#timers.watchWait(attempt, this.#timeLeft);
     else this.#timers.watchAge(attempt, { hedgeDelay, isEager });
     if (isCleanup) this.#timers.watchConnecting(attempt);
@@ -376,9 +376,9 @@ class RetryLoop {
       address.roundTrip = performance.now() - attempt.started;
     }
     if (!answer && !error) return this.#takeTrouble(attempt, verdict);
-    if (cluster) this.#cluster.addresses.answered(address);
+    if (cluster) this.#cluster.nodes.answered(address);
     if (error?.code === "wrong_cluster") {
-      this.#cluster.addresses.failed(address);
+      this.#cluster.nodes.failed(address);
     }
     const warnings = (answer ?? error)?.warnings;
     if (attempt.body?.schedule && Array.isArray(warnings)) {
@@ -427,7 +427,7 @@ class RetryLoop {
       this.#rounds = 0;
       this.#troubles.clear();
       this.#askedThisRound.clear();
-      return this.#start(this.#cluster.addresses.inOrder()[0]);
+      return this.#start(this.#cluster.nodes.inOrder()[0]);
     }
     if (error.code === "clock_ahead") {
       // The clock that is wrong may be this node's.
@@ -530,7 +530,7 @@ class RetryLoop {
   #note(address, verdict, since = Infinity) {
     const trouble = `${address.name}: ${verdict.trouble}`;
     this.#cluster.log.debug(`${this.#path} is not decided yet: ${trouble}`);
-    if (address.answeredAt < since) this.#cluster.addresses.failed(address);
+    if (address.answeredAt < since) this.#cluster.nodes.failed(address);
     if (address.isHint) return;
     this.#troubles.set(address, verdict);
     this.#cluster.admission.stalls.noteTrouble();

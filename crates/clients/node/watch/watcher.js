@@ -68,7 +68,7 @@ class Watcher {
    */
   constructor(cluster, target, { renewals, outages, after, signal }) {
     this.#cluster = cluster;
-    this.#endpoints = [...cluster.addresses.given];
+    this.#endpoints = [...cluster.nodes.given];
     this.#query = new URLSearchParams(target);
     if (renewals) this.#query.set("renewals", "true");
     this.#lastId = this.#lastEventId = after;
