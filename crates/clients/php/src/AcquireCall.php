@@ -30,9 +30,9 @@ final class AcquireCall
     private readonly AcquirePolls $polls;
     /** @var array<string, mixed> those of the terms, without `zone_rule` once a node has refused that */
     private array $fields;
-    private CleanupCancel $leftovers;
+    private CleanupCancel $cancel;
     private ?Guard $hold = null;
-    /** Whether the last try of the client's chores has done them all. */
+    /** Whether the last try of the cleanup queue has finished all its tasks. */
     private bool $hasCaughtUp = true;
     private bool $isUnavailable = false;
     private bool $isSettled = false;
@@ -46,7 +46,7 @@ final class AcquireCall
         $this->start = Clock::now();
         $this->polls = new AcquirePolls($this->start, $this->start + $terms->wait);
         $this->fields = $terms->fields();
-        $this->leftovers = new CleanupCancel($cluster, $terms);
+        $this->cancel = new CleanupCancel($cluster, $terms);
     }
 
     /** @throws LocksteadException */
@@ -79,7 +79,7 @@ final class AcquireCall
         FatalErrors::register($this, $this->giveBack(...));
         $givesBack = new Finalizer($this->giveBack(...));
         try {
-            $this->hasCaughtUp = $this->cluster->chores->catchUp($this->cluster, $this->terms->wantedNames());
+            $this->hasCaughtUp = $this->cluster->cleanup->catchUp($this->cluster, $this->terms->wantedNames());
             $this->completeReleases();
             if ($this->terms->owner !== null) {
                 $this->registry->addAcquire($this);
@@ -89,9 +89,9 @@ final class AcquireCall
             $this->process->stopInChild();
             $this->isSettled = true;
             return $result;
-        } catch (UnavailableException $trouble) {
+        } catch (UnavailableException $error) {
             $this->isUnavailable = true;
-            throw $trouble;
+            throw $error;
         } finally {
             // The finalizer does this too, so an exception from a signal handler can't skip it.
             $this->unregister();
@@ -137,14 +137,14 @@ final class AcquireCall
             $answer->orThrow(isOfPool: $this->terms->pool !== []);
             $isRevoked = array_key_exists($answer->string('token'), $this->revoked);
             if (!$isRevoked && $answer->deadline() > Clock::now()) {
-                $this->leftovers->clearExcept($answer);
+                $this->cancel->clearExcept($answer);
                 return $answer;
             }
             if (!$isRevoked && Clock::now() > $this->until()) {
                 throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
             }
-            $this->leftovers->clear();
-            $this->leftovers = new CleanupCancel($this->cluster, $this->terms);
+            $this->cancel->clear();
+            $this->cancel = new CleanupCancel($this->cluster, $this->terms);
             if ($isRevoked) {
                 $this->completeReleases();
             }
@@ -154,13 +154,13 @@ final class AcquireCall
     /** Polls with one request id until it has a grant, or a refusal that ends the wait. */
     private function waitForAnswer(): Answer
     {
-        [$chores, $names] = [$this->cluster->chores, $this->terms->wantedNames()];
-        // This client's own ended hold may be in the way, and its chore can be done as soon as any node answers.
-        $mayBlockItself = $chores->thatMayFree($names) !== [];
+        [$cleanup, $names] = [$this->cluster->cleanup, $this->terms->wantedNames()];
+        // This client's own ended hold may be in the way, and its cleanup task can finish once any node answers.
+        $mayBlockItself = $cleanup->thatMayFree($names) !== [];
         $isFirst = true;
         while (true) {
             $this->polls->beginRequest($isFirst);
-            $answer = $this->leftovers->ask($this->request(), $this->polls);
+            $answer = $this->cancel->ask($this->request(), $this->polls);
             if ($answer->refuses('zone_rule') && array_key_exists('zone_rule', $this->fields)) {
                 unset($this->fields['zone_rule']);
                 continue;
@@ -170,7 +170,7 @@ final class AcquireCall
             if ($answer->code !== 'held' || !$asksAgain) {
                 return $answer;
             }
-            $this->hasCaughtUp = $chores->catchUp($this->cluster, $names, self::BETWEEN_POLLS_SECONDS_MAX);
+            $this->hasCaughtUp = $cleanup->catchUp($this->cluster, $names, self::BETWEEN_POLLS_SECONDS_MAX);
             $this->polls->pause();
             $isFirst = false;
         }
@@ -179,7 +179,7 @@ final class AcquireCall
     private function request(): Request
     {
         [$cluster, $claim, $selfWait, $polls] = [$this->cluster, $this->terms->claim, $this->selfWait, $this->polls];
-        $fields = $this->fields + ['request_id' => $this->leftovers->requestId];
+        $fields = $this->fields + ['request_id' => $this->cancel->requestId];
         $process = $this->process;
         // A new client learns its cluster only during the call, so each try looks for this process's own holds.
         // The closure must not hold $this: a cycle would keep the call's connections open.
@@ -198,7 +198,7 @@ final class AcquireCall
     private function alreadyDone(Answer $done): AlreadyDoneException
     {
         $name = $this->terms->name;
-        foreach ($this->terms->timetable?->warnings($done) ?? [] as $warning) {
+        foreach ($this->terms->schedule?->warnings($done) ?? [] as $warning) {
             $this->cluster->log->warning("\"$name\": $warning");
         }
         [$period, $next] = [$done->time('period'), $done->time('next_period')];
@@ -220,10 +220,10 @@ final class AcquireCall
     {
         $this->unregister();
         if ($this->isUnavailable) {
-            // An outage costs a call one brief try, which the earlier chores may have had.
-            $this->leftovers->clear($this->hasCaughtUp ? INF : 0.0);
+            // An outage costs a call one brief try, which the cleanup queue may have used already.
+            $this->cancel->clear($this->hasCaughtUp ? INF : 0.0);
         } elseif (!$this->isSettled) {
-            $this->leftovers->clear();
+            $this->cancel->clear();
         }
         FatalErrors::forget($this);
     }

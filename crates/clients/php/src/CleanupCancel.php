@@ -5,9 +5,10 @@ declare(strict_types=1);
 namespace Lockstead;
 
 /**
- * One request id, and what its copies may leave behind: a lock that no caller knows of, or a place in the queue.
+ * The cancel after an acquire is sent from here. If no node answers it, CleanupQueue repeats it.
  *
- * A cancel ends both. But a grant with an owner stays: another program with that owner may have got it too, and count
+ * The copies of one request id may leave behind a lock that no caller knows of, or a place in the lock's queue. A
+ * cancel ends both. But a grant with an owner stays: another program with that owner may have got it too, and count
  * on it.
  *
  * @internal
@@ -19,7 +20,7 @@ final class CleanupCancel
     /** The newest call with this id. */
     private ?RetryLoop $call = null;
     /** Whether an earlier call has a copy without a definite answer. */
-    private bool $hasLooseCopy = false;
+    private bool $hasOpenCopy = false;
     /** Whether the leader keeps a place in the queue for the next request. */
     private bool $hasPlace = false;
 
@@ -36,7 +37,7 @@ final class CleanupCancel
      */
     public function ask(Request $request, AcquirePolls $polls): Answer
     {
-        $this->hasLooseCopy = $this->hasLooseCopy || $this->call?->hasLooseCopy === true;
+        $this->hasOpenCopy = $this->hasOpenCopy || $this->call?->hasOpenCopy === true;
         $call = $this->call = new RetryLoop($this->cluster, $request, $this->call->abandonedWaits ?? []);
         $answer = $call->run();
         // Any other refusal may have come before the queue was reached.
@@ -49,10 +50,10 @@ final class CleanupCancel
     /** Ends all but the grant that the caller gets. */
     public function clearExcept(Answer $kept): void
     {
-        if ($this->hasLooseCopy || $this->call?->hasLooseCopy === true) {
+        if ($this->hasOpenCopy || $this->call?->hasOpenCopy === true) {
             // Nobody renews the lock meanwhile.
             $seconds = min($this->cluster->nodes->briefSeconds(), ($kept->deadline() - Clock::now()) / 8);
-            $this->cancel($kept->int('fence'), Clock::now() + $seconds);
+            $this->send($kept->int('fence'), Clock::now() + $seconds);
         }
     }
 
@@ -67,20 +68,20 @@ final class CleanupCancel
             return;
         }
         $this->call?->close();
-        $maybeGranted = $this->hasLooseCopy || $this->call?->maybeDone === true;
+        $maybeGranted = $this->hasOpenCopy || $this->call?->maybeDone === true;
         if ($maybeGranted || $this->hasPlace) {
-            $this->cancel(null, Clock::now() + min($seconds, $this->cluster->nodes->briefSeconds()));
+            $this->send(null, Clock::now() + min($seconds, $this->cluster->nodes->briefSeconds()));
         }
     }
 
-    private function cancel(?int $exceptFence, float $until): void
+    private function send(?int $exceptFence, float $until): void
     {
         $body = array_intersect_key($this->terms->fields(), ['name' => 0, 'names' => 0, 'any_of' => 0]);
         $body += ['request_id' => $this->requestId] + ($exceptFence === null ? [] : ['except_fence' => $exceptFence]);
         $cancel = new CleanupTask(Request::CANCEL, $body, $this->terms->wantedNames());
-        // A forked child leaves the chore to its parent.
+        // A forked child leaves the cancel to its parent.
         if (!$this->process->isInherited()) {
-            $this->cluster->chores->attempt($this->cluster, $cancel, $until);
+            $this->cluster->cleanup->attempt($this->cluster, $cancel, $until);
         }
     }
 }

@@ -7,8 +7,9 @@ namespace Lockstead;
 /**
  * The cancels and releases of one client that no node has answered.
  *
- * PHP has no background, so they are tried briefly when the client acquires a lock, and never at exit. A chore that is
- * dropped leaves its lock to expire. The methods take the cluster, because a cycle would keep its connections open.
+ * PHP can't work in the background, so they are tried briefly when the client acquires a lock, and never at exit. A
+ * dropped task leaves its lock to expire. The methods take the cluster, because a cycle would keep its connections
+ * open.
  *
  * @internal
  */
@@ -22,39 +23,39 @@ final class CleanupQueue
     private array $queue = [];
     private int|false $process = false;
 
-    public function add(CleanupTask $chore): void
+    public function add(CleanupTask $task): void
     {
         $this->forgetThoseOfParent();
         if (count($this->queue) < self::COUNT_MAX) {
-            $this->queue[spl_object_id($chore)] = $chore;
+            $this->queue[spl_object_id($task)] = $task;
         }
     }
 
-    /** Tries a chore until this time. Says whether a node has answered, and keeps the chore if none has. */
-    public function attempt(RetryCluster $cluster, CleanupTask $chore, float $until): bool
+    /** Tries a task until this time. Says whether a node has answered, and keeps the task if none has. */
+    public function attempt(RetryCluster $cluster, CleanupTask $task, float $until): bool
     {
-        // It goes to the end, so that one that is never answered holds up no others.
-        unset($this->queue[spl_object_id($chore)]);
-        $this->add($chore);
+        // It goes to the end, so that a task that is never answered holds up no others.
+        unset($this->queue[spl_object_id($task)]);
+        $this->add($task);
         $left = $until - Clock::now();
         if ($left <= 0) {
             return false;
         }
         // A second node has its turn within the time.
-        $request = new Request($chore->path, $chore->body, $until, min(1.0, $left / 2), isBrief: true);
+        $request = new Request($task->path, $task->body, $until, min(1.0, $left / 2), isBrief: true);
         try {
             (new RetryLoop($cluster, $request))->run();
         } catch (LocksteadException) {
             return false;
         }
-        unset($this->queue[spl_object_id($chore)]);
+        unset($this->queue[spl_object_id($task)]);
         return true;
     }
 
     /**
-     * Makes one brief try for all chores together, of at most so many seconds. Says whether it was enough.
+     * Makes one brief try for all tasks together, of at most so many seconds. Says whether it was enough.
      *
-     * @param list<string> $names the locks that the caller wants, whose chores come first
+     * @param list<string> $names the locks that the caller wants, whose tasks come first
      */
     public function catchUp(RetryCluster $cluster, array $names, float $seconds = INF): bool
     {
@@ -64,14 +65,14 @@ final class CleanupQueue
         }
         $now = Clock::now();
         $until = $now + min($seconds, $cluster->nodes->briefSeconds());
-        // A signal handler may add a chore meanwhile, so the queue is not replaced.
-        foreach ($this->queue as $id => $chore) {
-            if ($now - $chore->since > self::AGE_SECONDS_MAX) {
+        // A signal handler may add a task meanwhile, so the queue is not replaced.
+        foreach ($this->queue as $id => $task) {
+            if ($now - $task->since > self::AGE_SECONDS_MAX) {
                 unset($this->queue[$id]);
             }
         }
-        foreach ($this->thatMayFree($names) + $this->queue as $chore) {
-            if (Clock::now() >= $until || !$this->attempt($cluster, $chore, $until)) {
+        foreach ($this->thatMayFree($names) + $this->queue as $task) {
+            if (Clock::now() >= $until || !$this->attempt($cluster, $task, $until)) {
                 return false;
             }
         }
@@ -85,7 +86,7 @@ final class CleanupQueue
      */
     public function thatMayFree(array $names): array
     {
-        return array_filter($this->queue, static fn (CleanupTask $chore): bool => $chore->mayFree($names));
+        return array_filter($this->queue, static fn (CleanupTask $task): bool => $task->mayFree($names));
     }
 
     private function forgetThoseOfParent(): void

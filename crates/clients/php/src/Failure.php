@@ -5,7 +5,7 @@ declare(strict_types=1);
 namespace Lockstead;
 
 /**
- * The reason why a try has decided nothing.
+ * The reason why a try has failed. Another try may still succeed.
  *
  * @internal
  */

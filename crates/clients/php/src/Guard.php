@@ -40,7 +40,7 @@ final class Guard
     private float|Result|null $unfinished = null;
     /** @var 'expired'|'not_holder'|'wrong_cluster'|null */
     private ?string $lostReason = null;
-    private ?LocksteadException $lastTrouble = null;
+    private ?LocksteadException $lastError = null;
 
     public function __construct(
         public readonly RetryCluster $cluster,
@@ -110,8 +110,8 @@ final class Guard
             }
             $this->extend($answer->orThrow());
             $this->cluster->hasWarnedOfRenewals = false;
-        } catch (LocksteadException $trouble) {
-            $this->lose($trouble);
+        } catch (LocksteadException $error) {
+            $this->lose($error);
         }
         $this->requireHeld();
     }
@@ -147,14 +147,14 @@ final class Guard
         try {
             $this->end($ending);
             $this->finished();
-        } catch (LocksteadException $trouble) {
+        } catch (LocksteadException $error) {
             $this->finished();
-            if ($trouble instanceof NotHolderException) {
-                $this->lose($trouble);
+            if ($error instanceof NotHolderException) {
+                $this->lose($error);
                 $this->releaseLost($ending, $this->cluster->nodes->briefSeconds());
                 throw $this->lossError();
             }
-            throw $trouble;
+            throw $error;
         } catch (Throwable $interruption) {
             $this->repeatFinish();
             throw $interruption;
@@ -198,10 +198,10 @@ final class Guard
         }
         try {
             $this->end($this->unfinished);
-        } catch (LocksteadException $trouble) {
+        } catch (LocksteadException $error) {
             // The first request may have ended the lock. But an unconfirmed success is a lost run.
             if ($this->unfinished === Result::Done) {
-                $this->lose($trouble);
+                $this->lose($error);
                 $this->releaseLost(Result::Done, 0.0);
             }
         }
@@ -240,9 +240,9 @@ final class Guard
             } else {
                 $this->cluster->ask(Request::RELEASE, $this->releaseBody($result));
             }
-        } catch (UnavailableException $trouble) {
+        } catch (UnavailableException $error) {
             $this->releaseLater($result, 0.0);
-            throw $trouble;
+            throw $error;
         }
     }
 
@@ -264,13 +264,13 @@ final class Guard
         }
     }
 
-    /** Makes the release a chore, and tries it for so long now. */
+    /** Puts the release in the cleanup queue, and tries it for so long now. */
     private function releaseLater(?Result $result, float $trySeconds): void
     {
         // Another program with this owner may have the token by then.
         if ($this->terms->owner === null && !$this->process->isInherited()) {
             $release = new CleanupTask(Request::RELEASE, $this->releaseBody($result), $this->grant->claim->names);
-            $this->cluster->chores->attempt($this->cluster, $release, Clock::now() + $trySeconds);
+            $this->cluster->cleanup->attempt($this->cluster, $release, Clock::now() + $trySeconds);
         }
     }
 
@@ -310,20 +310,20 @@ final class Guard
         return new Request($path, $body, $this->deadline, min(1.0, $this->ttl / 8), isOfGuard: true);
     }
 
-    private function lose(?LocksteadException $trouble): void
+    private function lose(?LocksteadException $error): void
     {
         if ($this->lostReason !== null || $this->process->isInherited()) {
             return;
         }
-        $this->lostReason = match ($trouble?->errorCode) {
+        $this->lostReason = match ($error?->errorCode) {
             'not_holder' => 'not_holder',
             'wrong_cluster' => 'wrong_cluster',
             default => 'expired',
         };
-        $this->lastTrouble = $trouble;
+        $this->lastError = $error;
         $this->unregister();
         if ($this->lostReason === 'not_holder') {
-            Registry::current()->revoke($this->name, $this->token, $trouble);
+            Registry::current()->revoke($this->name, $this->token, $error);
         }
         $this->cluster->log->warning($this->lossError()->getMessage());
     }
@@ -337,21 +337,21 @@ final class Guard
 
     private function lossError(): NotHolderException
     {
-        $trouble = $this->lastTrouble?->getMessage();
+        $error = $this->lastError?->getMessage();
         $why = match ($this->lostReason()) {
-            'expired' => $trouble === null
+            'expired' => $error === null
                 ? "it has expired, because it was not renewed within its ttl of {$this->ttl} s"
-                : "it has expired, because no renewal succeeded in time. $trouble",
-            'not_holder' => (string) $trouble,
-            'wrong_cluster' => "an endpoint leads to another cluster. $trouble",
+                : "it has expired, because no renewal succeeded in time. $error",
+            'not_holder' => (string) $error,
+            'wrong_cluster' => "an endpoint leads to another cluster. $error",
             null => $this->isReleased ? 'it was released' : 'it belongs to the parent of this forked process',
         };
         if ($this->report !== null && $this->lostReason !== null) {
             // The release of a run that has ended says best what became of it.
-            $why = rtrim($this->isReleased ? $trouble ?? $why : $why, '.') . '. The job may run again';
+            $why = rtrim($this->isReleased ? $error ?? $why : $why, '.') . '. The job may run again';
         }
         $code = $this->lostReason === 'not_holder' ? 'not_holder' : '';
         $message = "The lock \"{$this->name}\" is not held any more: $why";
-        return new NotHolderException($message, $code, $this->lastTrouble);
+        return new NotHolderException($message, $code, $this->lastError);
     }
 }

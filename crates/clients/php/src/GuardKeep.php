@@ -40,8 +40,8 @@ final class GuardKeep
         $request = new Request(Request::RENEW, $body, Clock::now() + $wait + $this->cluster->timeout);
         try {
             $answer = (new RetryLoop($this->cluster, $request))->run();
-        } catch (UnavailableException $trouble) {
-            throw new UnavailableException($trouble->getMessage(), false, $trouble->isStranger);
+        } catch (UnavailableException $error) {
+            throw new UnavailableException($error->getMessage(), false, $error->isStranger);
         }
         if ($answer->code === 'invalid_ttl') {
             throw self::refusal($keep, $answer);

@@ -23,20 +23,20 @@ final class JobsSuccessReport
     public function deliver(Request $release): void
     {
         $process = new Process();
-        $trouble = null;
+        $error = null;
         try {
             // RetryLoop turns `not_holder` after a repeat into an answer without fields.
             if ((new RetryLoop($this->cluster, $release))->run()->orThrow()->fields !== []) {
                 return;
             }
         } catch (LocksteadException $caught) {
-            $trouble = $caught;
+            $error = $caught;
         }
         $process->stopInChild();
         if (!$this->isRecorded()) {
-            $cause = $trouble?->getMessage() ?? 'the lock was gone when the release was repeated';
-            $code = $trouble?->errorCode ?? 'not_holder';
-            throw new NotHolderException("the cluster did not confirm the success ($cause)", $code, $trouble);
+            $cause = $error?->getMessage() ?? 'the lock was gone when the release was repeated';
+            $code = $error?->errorCode ?? 'not_holder';
+            throw new NotHolderException("the cluster did not confirm the success ($cause)", $code, $error);
         }
     }
 

@@ -40,10 +40,10 @@ final class RegistryRelease
             if (!$this->hasCopy || $answer?->code !== 'not_holder') {
                 $answer?->orThrow();
             }
-        } catch (UnavailableException $trouble) {
+        } catch (UnavailableException $error) {
             // The copy may have used up all the time.
             if (!$this->isComplete) {
-                throw $trouble;
+                throw $error;
             }
         } finally {
             $registry->removeRelease($this);
@@ -59,8 +59,8 @@ final class RegistryRelease
         $this->hasCopy = true;
         try {
             $answer = $this->ask($until);
-        } catch (UnavailableException $trouble) {
-            throw new UnavailableException($trouble->getMessage(), false, $trouble->isStranger);
+        } catch (UnavailableException $error) {
+            throw new UnavailableException($error->getMessage(), false, $error->isStranger);
         }
         if ($answer->code !== 'not_holder') {
             $answer->orThrow();

@@ -23,20 +23,23 @@ final class Request
     public const DECLARE = '/v1/jobs/declare';
     public const JOB = '/v1/jobs/get?name=';
 
+    /** Nodes give up after 5 s, so a try that is older than this is unlikely to be answered. */
+    public const TRY_TIMEOUT_SECONDS = 6.0;
+
     /**
      * @param array<string, mixed>|(Closure(): array<string, mixed>)|null $body
      *     what to POST; a closure makes it anew for each try; null for a GET
-     * @param float $until     no try begins later
-     * @param float $patience  after how many seconds without an answer a second try begins
-     * @param bool  $isOfGuard a lock is lost at `$until`: the call ends then, and no trouble ends it sooner
-     * @param bool  $isBrief   the call ends at `$until`, because its caller doesn't need the answer
+     * @param float $until      no try begins later
+     * @param float $hedgeDelay after how many seconds without an answer a second try begins
+     * @param bool  $isOfGuard  a lock is lost at `$until`: the call ends then, and no failure ends it sooner
+     * @param bool  $isBrief    the call ends at `$until`, because its caller doesn't need the answer
      * @param string|null $holds the header `lockstead-holds`
      */
     public function __construct(
         public readonly string $path,
         private readonly array|Closure|null $body,
         public readonly float $until,
-        public readonly float $patience = 1.0,
+        public readonly float $hedgeDelay = 1.0,
         public readonly bool $isOfGuard = false,
         public readonly bool $isBrief = false,
         public readonly ?string $holds = null,

@@ -13,7 +13,7 @@ use InvalidArgumentException;
  */
 final class RetryCluster
 {
-    public readonly CleanupQueue $chores;
+    public readonly CleanupQueue $cleanup;
     /** The id of the first cluster that has answered. */
     public ?string $id = null;
     /** Whether the log already says that renewals fail. */
@@ -31,7 +31,7 @@ final class RetryCluster
         if ($nodes->isSecure && $ca !== '') {
             self::checkCa($ca);
         }
-        $this->chores = new CleanupQueue();
+        $this->cleanup = new CleanupQueue();
     }
 
     /** OpenSSL reads the file only for a connection, and its error would look like the fault of the node. */

@@ -5,7 +5,7 @@ declare(strict_types=1);
 namespace Lockstead;
 
 /**
- * The troubles of one call: the latest at each address, and whether they leave any hope.
+ * The failures of one call: the latest at each address, and whether they leave any hope.
  *
  * @internal
  */
@@ -20,17 +20,17 @@ final class RetryFailures
     {
     }
 
-    public function add(TransportEndpoint $node, Failure $trouble): void
+    public function add(TransportEndpoint $node, Failure $failure): void
     {
-        $this->latest[$node->url] = $trouble;
-        $areStrangers = $this->isEverywhere(static fn (Failure $trouble): bool => $trouble->isStranger);
+        $this->latest[$node->url] = $failure;
+        $areStrangers = $this->isEverywhere(static fn (Failure $failure): bool => $failure->isStranger);
         $this->strangersSince = $areStrangers ? min($this->strangersSince, Clock::now()) : INF;
     }
 
     /** Whether the endpoints or the caller's clock are so clearly wrong that even a long wait should end. */
     public function areHopeless(): bool
     {
-        return $this->isEverywhere(static fn (Failure $trouble): bool => $trouble->isPermanent)
+        return $this->isEverywhere(static fn (Failure $failure): bool => $failure->isPermanent)
             || $this->isClockAhead()
             || ($this->cluster->id === null && Clock::now() - $this->strangersSince >= $this->cluster->timeout);
     }
@@ -46,8 +46,8 @@ final class RetryFailures
             return new RefusedException($this->latest[$this->cluster->nodes->givenUrls()[0]]->message, 'clock_ahead');
         }
         $lines = [];
-        foreach ($this->latest as $url => $trouble) {
-            $lines[] = "$url: {$trouble->message}";
+        foreach ($this->latest as $url => $failure) {
+            $lines[] = "$url: {$failure->message}";
         }
         $message = 'No node could answer: ' . implode('; ', $lines);
         return new UnavailableException($message, $maybeDone, $this->strangersSince < INF);
@@ -55,7 +55,7 @@ final class RetryFailures
 
     private function isClockAhead(): bool
     {
-        return $this->isEverywhere(static fn (Failure $trouble): bool => $trouble->isClockAhead);
+        return $this->isEverywhere(static fn (Failure $failure): bool => $failure->isClockAhead);
     }
 
     /** @param callable(Failure): bool $test */

@@ -7,9 +7,10 @@ namespace Lockstead;
 use Throwable;
 
 /**
- * One call to the cluster: as many tries as it takes, some of them side by side, until a node decides.
+ * The retry loop of one request. It retries a failed try at the next node, and hedges a slow one, until a node decides.
+ * All requests but those of a watch go through it, including renewals and cancels.
  *
- * A try begins with a greeting, GET /livez, if the cluster's id is unknown or the address is an unproven hint. While a
+ * A try begins with a probe, GET /livez, if the cluster's id is unknown or the address is an unproven hint. While a
  * request waits for a lock, no other copy of it is sent.
  *
  * @internal
@@ -19,12 +20,12 @@ final class RetryLoop
     /** Whether a copy of the request has or may have taken effect. It may be so even if another one was refused. */
     public bool $maybeDone = false;
     /** Whether that is so for a copy other than the one whose answer has decided. */
-    public bool $hasLooseCopy = false;
+    public bool $hasOpenCopy = false;
 
     private readonly Process $process;
     private readonly Transport $transport;
-    private readonly RetryTimer $schedule;
-    private readonly RetryFailures $troubles;
+    private readonly RetryTimer $timer;
+    private readonly RetryFailures $failures;
     /** @var array<int, TransportExchange> by object id, oldest first */
     private array $open = [];
     /** The open try that waits for a lock. */
@@ -45,9 +46,9 @@ final class RetryLoop
     ) {
         $this->process = new Process();
         $this->transport = $cluster->borrowTransport();
-        $isBrisk = $request->isOfGuard && count($cluster->nodes->givenUrls()) === 1;
-        $this->schedule = new RetryTimer($cluster->nodes, $request->patience, $isBrisk);
-        $this->troubles = new RetryFailures($cluster);
+        $hedgesEagerly = $request->isOfGuard && count($cluster->nodes->givenUrls()) === 1;
+        $this->timer = new RetryTimer($cluster->nodes, $request->hedgeDelay, $hedgesEagerly);
+        $this->failures = new RetryFailures($cluster);
         $this->key = $cluster->keys->first();
     }
 
@@ -59,7 +60,7 @@ final class RetryLoop
      */
     public function run(): Answer
     {
-        // Input is checked before anything is sent, even a greeting.
+        // Input is checked before anything is sent, even a probe.
         $this->request->content();
         try {
             $answer = $this->decide();
@@ -75,7 +76,7 @@ final class RetryLoop
             $this->cluster->returnTransport($this->transport);
         }
         if ($answer === null) {
-            throw $this->troubles->toException($this->maybeDone);
+            throw $this->failures->toException($this->maybeDone);
         }
         $isRemoval = in_array($this->request->path, [Request::RELEASE, Request::BREAK], true);
         // Another copy has released or broken the lock.
@@ -117,7 +118,7 @@ final class RetryLoop
                 return $answer;
             }
             $this->checkWait();
-            if (Clock::now() >= $this->endsAt() || (!$this->request->isOfGuard && $this->troubles->areHopeless())) {
+            if (Clock::now() >= $this->endsAt() || (!$this->request->isOfGuard && $this->failures->areHopeless())) {
                 foreach ($this->open as $try) {
                     $this->giveUpOn($try);
                 }
@@ -131,7 +132,7 @@ final class RetryLoop
 
     private function nextTryAt(): float
     {
-        return Clock::now() < $this->request->until ? $this->schedule->dueAt() : INF;
+        return Clock::now() < $this->request->until ? $this->timer->dueAt() : INF;
     }
 
     /** A try that began just before the end gets a moment for its answer, unless the end is strict. */
@@ -140,7 +141,7 @@ final class RetryLoop
         $end = $this->request->until;
         foreach ($this->request->isOfGuard || $this->request->isBrief ? [] : $this->open as $try) {
             if ($this->cluster->nodes->isTrusted($try->node)) {
-                $end = max($end, $try->sent + $try->wait + $this->request->patience);
+                $end = max($end, $try->sent + $try->wait + $this->request->hedgeDelay);
             }
         }
         return $end;
@@ -149,7 +150,7 @@ final class RetryLoop
     private function startDue(): void
     {
         while ($this->waiting === null) {
-            $node = $this->schedule->next($this->open);
+            $node = $this->timer->next($this->open);
             if ($node === null) {
                 return;
             }
@@ -170,10 +171,10 @@ final class RetryLoop
     private function makeRoom(): bool
     {
         $oldest = array_values($this->open)[0] ?? null;
-        if ($oldest === null || count($this->open) < $this->schedule->room()) {
+        if ($oldest === null || count($this->open) < $this->timer->room()) {
             return true;
         }
-        $isOld = Clock::now() - $oldest->sent > RetryTimer::PATIENCE_SECONDS_MAX;
+        $isOld = Clock::now() - $oldest->sent > Request::TRY_TIMEOUT_SECONDS;
         if ($isOld) {
             $this->giveUpOn($oldest);
         }
@@ -197,7 +198,7 @@ final class RetryLoop
         if ($wait > 0) {
             $usual = max(1.0, 3 * $this->cluster->nodes->roundTrip($node));
             $doublings = min($this->abandonedWaits[$node->url] ?? 0, 3);
-            $doubled = min($usual * 2 ** $doublings, RetryTimer::PATIENCE_SECONDS_MAX);
+            $doubled = min($usual * 2 ** $doublings, Request::TRY_TIMEOUT_SECONDS);
             $this->lateAt = $try->sent + $wait + max($usual, $doubled);
             $this->waiting = $try;
         }
@@ -226,14 +227,14 @@ final class RetryLoop
     {
         $answers = [];
         foreach ($this->open as $id => $try) {
-            // A greeting that has succeeded may have closed the others.
+            // A probe that has succeeded may have closed the others.
             if ($try->isOver && array_key_exists($id, $this->open)) {
                 $answers[] = $this->take($try);
             }
         }
         $answers = array_values(array_filter($answers));
         if (count($answers) > 1) {
-            $this->maybeDone = $this->hasLooseCopy = true;
+            $this->maybeDone = $this->hasOpenCopy = true;
         }
         return $answers[0] ?? null;
     }
@@ -249,7 +250,7 @@ final class RetryLoop
             $this->learn($try);
         }
         if ($try->path === Request::LIVEZ && $answer->code === null) {
-            $this->afterGreeting($try);
+            $this->afterProbe($try);
             return null;
         }
         // A grant counts as taken effect until the caller has it, in case the call is interrupted before that.
@@ -294,7 +295,7 @@ final class RetryLoop
         $this->cluster->nodes->answered($try->node, $try->wait > 0 ? null : Clock::now() - $try->sent, $leader);
     }
 
-    private function afterGreeting(TransportExchange $greeting): void
+    private function afterProbe(TransportExchange $probe): void
     {
         foreach ($this->open as $try) {
             if ($try->path === Request::LIVEZ) {
@@ -302,9 +303,9 @@ final class RetryLoop
             }
         }
         // The leader may have moved meanwhile, and then this address is no hint any more.
-        if ($this->waiting === null && $this->cluster->nodes->isTrusted($greeting->node)) {
-            $this->schedule->began(count($this->open));
-            $this->send($greeting->node);
+        if ($this->waiting === null && $this->cluster->nodes->isTrusted($probe->node)) {
+            $this->timer->began(count($this->open));
+            $this->send($probe->node);
         }
     }
 
@@ -322,27 +323,27 @@ final class RetryLoop
     {
         $age = Clock::now() - $try->sent;
         // A try that has hardly begun says less than the one before it. Any silence says less than a wrong certificate.
-        $before = $this->troubles->at($try->node);
-        if ($before !== null && ($age < $this->request->patience || $before->isPermanent)) {
+        $before = $this->failures->at($try->node);
+        if ($before !== null && ($age < $this->request->hedgeDelay || $before->isPermanent)) {
             $this->drop($try);
         } else {
             $this->fail($try, new Failure(sprintf('no answer for %.1f s', $age)));
         }
     }
 
-    private function fail(TransportExchange $try, Failure $trouble): void
+    private function fail(TransportExchange $try, Failure $failure): void
     {
-        $this->drop($try, isAccountedFor: $trouble->isNothingDone);
+        $this->drop($try, isAccountedFor: $failure->isNothingDone);
         if ($this->cluster->nodes->isTrusted($try->node)) {
-            $this->schedule->failed();
+            $this->timer->failed();
         }
         // Only acquires rest: a holder can't afford the pause.
-        if ($trouble->retryAfter > 0 && $try->path === Request::ACQUIRE) {
-            $this->schedule->rest($try->node, $trouble->retryAfter);
+        if ($failure->retryAfter > 0 && $try->path === Request::ACQUIRE) {
+            $this->timer->rest($try->node, $failure->retryAfter);
         }
         $this->cluster->nodes->failed($try->node);
-        $this->troubles->add($try->node, $trouble);
-        $what = "{$try->node->url}: {$trouble->message}";
+        $this->failures->add($try->node, $failure);
+        $what = "{$try->node->url}: {$failure->message}";
         $this->cluster->log->debug('a try of ' . explode('?', $this->request->path)[0] . " failed at $what");
         if ($this->request->isOfGuard && !$this->cluster->hasWarnedOfRenewals) {
             $this->cluster->hasWarnedOfRenewals = true;
@@ -356,7 +357,7 @@ final class RetryLoop
     {
         $this->transport->cancel($try);
         if ($try->content !== null && $try->copies > (int) $isAccountedFor) {
-            $this->maybeDone = $this->hasLooseCopy = true;
+            $this->maybeDone = $this->hasOpenCopy = true;
         }
         unset($this->open[spl_object_id($try)]);
         if ($this->waiting === $try) {

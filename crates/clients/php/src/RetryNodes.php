@@ -76,11 +76,11 @@ final class RetryNodes
         return $this->roundTrips[$node->url] ?? 0.0;
     }
 
-    /** For how many seconds a caller waits for a chore. */
+    /** For how many seconds a caller waits for a cleanup task. */
     public function briefSeconds(): float
     {
         $roundTrip = max([0.0, ...array_map($this->roundTrip(...), $this->inOrder())]);
-        return min(0.5 + 4 * $roundTrip, RetryTimer::PATIENCE_SECONDS_MAX);
+        return min(0.5 + 4 * $roundTrip, Request::TRY_TIMEOUT_SECONDS);
     }
 
     /**

@@ -8,16 +8,17 @@ namespace Lockstead;
  * The timing of the tries of one call: when the next one begins, and where.
  *
  * The addresses are tried in rounds, with a growing pause between them. The next address has its turn when a try has
- * failed, or has been silent for a while. A slow try stays open, because slow is not dead.
+ * failed, or has been silent for the hedge delay. A slow try stays open, because slow is not dead.
  *
  * @internal
  */
 final class RetryTimer
 {
-    /** Nodes give up after 5 s, so a try that is older than this is unlikely to be answered. */
-    public const PATIENCE_SECONDS_MAX = 6.0;
-    /** How many more tries a brisk call may have open. Its pace halves after them, so that a late answer finds its try. */
-    private const BRISK_TRIES = 4;
+    /**
+     * How many more tries eager hedging may keep open. After them the hedge delay doubles, so that a late answer still
+     * finds its try open.
+     */
+    private const EAGER_TRIES = 4;
 
     /** @var list<TransportEndpoint> the addresses that have not had their turn in this round */
     private array $round;
@@ -25,13 +26,13 @@ final class RetryTimer
     private array $restEnds = [];
     private float $pause = 0.05;
     private float $pauseEnds = 0.0;
-    private float $patienceEnds = 0.0;
+    private float $hedgeAt = 0.0;
 
-    /** @param bool $isBrisk it sends more copies to the only endpoint, where any of them may lead to a dead host */
+    /** @param bool $hedgesEagerly send more copies to the only endpoint, because each may lead to a dead host */
     public function __construct(
         private readonly RetryNodes $nodes,
-        private readonly float $patience,
-        private readonly bool $isBrisk,
+        private readonly float $hedgeDelay,
+        private readonly bool $hedgesEagerly,
     ) {
         $this->round = $nodes->inOrder();
     }
@@ -39,13 +40,13 @@ final class RetryTimer
     /** How many tries may be open. */
     public function room(): int
     {
-        return count($this->nodes->inOrder()) + 2 + ($this->isBrisk ? self::BRISK_TRIES : 0);
+        return count($this->nodes->inOrder()) + 2 + ($this->hedgesEagerly ? self::EAGER_TRIES : 0);
     }
 
     /** When next() may have an address again. */
     public function dueAt(): float
     {
-        return max($this->pauseEnds, $this->patienceEnds);
+        return max($this->pauseEnds, $this->hedgeAt);
     }
 
     /**
@@ -61,7 +62,7 @@ final class RetryTimer
             $node = array_shift($this->round);
             if ($node === null) {
                 $this->round = $this->nodes->inOrder();
-                $pause = min($this->pause, $this->patience) * random_int(500, 1000) / 1000;
+                $pause = min($this->pause, $this->hedgeDelay) * random_int(500, 1000) / 1000;
                 $this->pauseEnds = min([$now + $pause, ...array_values($this->restEnds)]);
                 $this->pause = min($this->pause * 2, 1.0);
                 continue;
@@ -87,24 +88,24 @@ final class RetryTimer
     /** Notes a try that the next one waits for, and how many others are open beside it. */
     public function began(int $others): void
     {
-        $this->patienceEnds = Clock::now() + $this->delay($others);
+        $this->hedgeAt = Clock::now() + $this->delay($others);
     }
 
     public function failed(): void
     {
-        $this->patienceEnds = 0.0;
+        $this->hedgeAt = 0.0;
     }
 
     /** Leaves an overloaded address alone for 1 to 1.5 times the pause that it asks for. */
     public function rest(TransportEndpoint $node, float $seconds): void
     {
-        $rest = min($seconds, self::PATIENCE_SECONDS_MAX) * random_int(1000, 1500) / 1000;
+        $rest = min($seconds, Request::TRY_TIMEOUT_SECONDS) * random_int(1000, 1500) / 1000;
         $this->restEnds[$node->url] = Clock::now() + $rest;
     }
 
     private function delay(int $others): float
     {
-        $doublings = $this->isBrisk ? (int) ($others > self::BRISK_TRIES) : $others;
-        return min($this->patience * 2 ** $doublings, self::PATIENCE_SECONDS_MAX);
+        $doublings = $this->hedgesEagerly ? (int) ($others > self::EAGER_TRIES) : $others;
+        return min($this->hedgeDelay * 2 ** $doublings, Request::TRY_TIMEOUT_SECONDS);
     }
 }

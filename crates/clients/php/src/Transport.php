@@ -128,7 +128,7 @@ final class Transport
             CURLOPT_HTTPHEADER => [...$exchange->requestHeaders(), 'accept:', 'expect:'],
             CURLOPT_PROXY => '',
             // curl waits at a silent address of a name for half of this time. The default is 5 minutes.
-            CURLOPT_CONNECTTIMEOUT => (int) RetryTimer::PATIENCE_SECONDS_MAX,
+            CURLOPT_CONNECTTIMEOUT => (int) Request::TRY_TIMEOUT_SECONDS,
             CURLOPT_NOSIGNAL => true,
             CURLOPT_PATH_AS_IS => true,
             CURLOPT_FRESH_CONNECT => $exchange->isFresh,
@@ -194,7 +194,7 @@ final class Transport
             $why = curl_error($handle);
             $this->remove($handle, $exchange);
             if ($news['result'] !== CURLE_OK) {
-                $exchange->fail(self::trouble($news['result'], $why));
+                $exchange->fail(self::failure($news['result'], $why));
             }
             $exchange->isOver = $hasEnded = true;
         }
@@ -220,7 +220,7 @@ final class Transport
         unset($this->running[spl_object_id($handle)]);
     }
 
-    private static function trouble(int $code, string $why): Failure
+    private static function failure(int $code, string $why): Failure
     {
         return match (true) {
             in_array($code, self::CERTIFICATE_ERRORS, true) => Failure::ofCertificate($why),

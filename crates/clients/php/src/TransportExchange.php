@@ -25,9 +25,9 @@ final class TransportExchange
     /** @var array<string, string> by lower-case name */
     public array $headers = [];
     public string $body = '';
-    /** The response is whole, or there is a trouble. */
+    /** The response is whole, or the exchange has failed. */
     public bool $isOver = false;
-    public ?Failure $trouble = null;
+    public ?Failure $failure = null;
     private int $headBytes = 0;
 
     /**
@@ -106,11 +106,11 @@ final class TransportExchange
         }
     }
 
-    /** Ends the exchange. The first trouble is the cause, so it stays. */
-    public function fail(Failure $trouble): void
+    /** Ends the exchange. The first failure is the cause, so it stays. */
+    public function fail(Failure $failure): void
     {
-        $this->trouble ??= $trouble;
-        // The events that came before the trouble still count.
+        $this->failure ??= $failure;
+        // The events that came before the failure still count.
         $this->body = $this->isEventStream() ? $this->body : '';
         $this->isOver = true;
     }

@@ -39,15 +39,15 @@ final class TransportKey
             static fn (): mixed => file_get_contents($path, length: self::FILE_BYTES_MAX + 1),
         );
         $secret = trim(str_replace("\u{FEFF}", '', (string) $text));
-        $trouble = match (true) {
+        $problem = match (true) {
             $text === false, $warnings->first !== '' => "can't be read: {$warnings->first}",
             strlen($text) > self::FILE_BYTES_MAX => 'is too long for a key',
             $secret === '' => 'is empty',
             preg_match('/^[!-~]+$/', $secret) !== 1 => 'must contain the key and nothing else',
             default => null,
         };
-        if ($trouble !== null) {
-            throw new InvalidArgumentException("The key file $path $trouble");
+        if ($problem !== null) {
+            throw new InvalidArgumentException("The key file $path $problem");
         }
         return new self($secret);
     }

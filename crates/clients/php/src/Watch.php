@@ -24,7 +24,7 @@ final class Watch
     private const STABLE_SECONDS = 1.0;
 
     private readonly string $path;
-    private readonly RetryFailures $troubles;
+    private readonly RetryFailures $failures;
     /** Null unless the caller wants to hear of outages. */
     private readonly ?WatchOutage $outage;
     private bool $hasOpened = false;
@@ -54,7 +54,7 @@ final class Watch
             throw new RefusedException("The $field must be UTF-8", "invalid_$field");
         }
         $this->path = "/v1/locks/watch?$field=" . rawurlencode($value) . ($renewals ? '&renewals=true' : '');
-        $this->troubles = new RetryFailures($cluster);
+        $this->failures = new RetryFailures($cluster);
         $this->outage = $outages ? new WatchOutage(count($cluster->nodes->givenUrls()), $after ?? '') : null;
     }
 
@@ -95,8 +95,8 @@ final class Watch
                         yield $event;
                     }
                 }
-                $trouble = $stream->getReturn();
-                $disconnected = $trouble === null ? null : $this->note($node, $trouble, $until);
+                $failure = $stream->getReturn();
+                $disconnected = $failure === null ? null : $this->note($node, $failure, $until);
                 if ($disconnected !== null) {
                     yield $disconnected;
                 }
@@ -109,12 +109,12 @@ final class Watch
     /**
      * Reads from one node for as long as that works.
      *
-     * @param float $patience for how many seconds to wait for the response to begin
+     * @param float $timeout for how many seconds to wait for the response to begin
      *
      * @return Generator<int, Event|null, mixed, Failure|null>
      *     yields null for a block without an event; returns null if only the key was out of date
      */
-    private function follow(TransportEndpoint $node, float $patience): Generator
+    private function follow(TransportEndpoint $node, float $timeout): Generator
     {
         unset($this->wrongPaths[$node->url]);
         $this->hasDelivered = false;
@@ -123,7 +123,7 @@ final class Watch
         $transport = $this->cluster->newTransport();
         try {
             $transport->start($try);
-            self::await($transport, $try, $patience);
+            self::await($transport, $try, $timeout);
             if (!$try->isEventStream()) {
                 return $this->refusal($try);
             }
@@ -136,7 +136,7 @@ final class Watch
                     $this->hasDelivered = true;
                     yield $event;
                 }
-                if ($reader->trouble !== null) {
+                if ($reader->failure !== null) {
                     break;
                 }
                 self::await($transport, $try, self::SILENCE_SECONDS_MAX);
@@ -145,7 +145,7 @@ final class Watch
             if (Clock::now() >= $stableAt) {
                 [$this->hasWarned, $this->pause] = [false, self::PAUSE_SECONDS_MIN];
             }
-            return $reader->trouble ?? $try->trouble ?? new Failure('it closed the connection');
+            return $reader->failure ?? $try->failure ?? new Failure('it closed the connection');
         } finally {
             $transport->cancel($try);
         }
@@ -202,19 +202,19 @@ final class Watch
      *
      * @throws LocksteadException if no stream has opened, and it is time to give up
      */
-    private function note(TransportEndpoint $node, Failure $trouble, float $until): ?Event
+    private function note(TransportEndpoint $node, Failure $failure, float $until): ?Event
     {
-        $what = "{$node->url}: {$trouble->message}";
+        $what = "{$node->url}: {$failure->message}";
         $this->cluster->log->debug("a try of /v1/locks/watch failed at $what");
         if (!$this->hasOpened) {
-            $this->troubles->add($node, $trouble);
-            if (Clock::now() >= $until || $this->troubles->areHopeless()) {
-                throw $this->troubles->toException(maybeDone: false);
+            $this->failures->add($node, $failure);
+            if (Clock::now() >= $until || $this->failures->areHopeless()) {
+                throw $this->failures->toException(maybeDone: false);
             }
         } elseif (!$this->hasWarned) {
             $this->hasWarned = true;
             $this->cluster->log->warning("a watch was interrupted and is tried again: $what");
         }
-        return $this->hasOpened && !$this->hasDelivered ? $this->outage?->afterFailure($node, $trouble) : null;
+        return $this->hasOpened && !$this->hasDelivered ? $this->outage?->afterFailure($node, $failure) : null;
     }
 }

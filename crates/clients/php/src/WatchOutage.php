@@ -21,9 +21,9 @@ final class WatchOutage
     }
 
     /** Notes a try that has delivered no block. Returns `disconnected` once that is true of every endpoint. */
-    public function afterFailure(TransportEndpoint $node, Failure $trouble): ?Event
+    public function afterFailure(TransportEndpoint $node, Failure $failure): ?Event
     {
-        $this->seen[$node->url] = "{$node->url}: {$trouble->message}";
+        $this->seen[$node->url] = "{$node->url}: {$failure->message}";
         if ($this->isReported || count($this->seen) < $this->endpoints) {
             return null;
         }

@@ -19,7 +19,7 @@ final class WatchParser
     private const BYTES_MAX = 128 << 20;
 
     /** Set when the node has ended the stream, or has sent a malformed event. */
-    public ?Failure $trouble = null;
+    public ?Failure $failure = null;
     private string $line = '';
     private string $type = '';
     private string $data = '';
@@ -41,7 +41,7 @@ final class WatchParser
         foreach (explode("\n", $bytes) as $index => $part) {
             if ($index > 0 && $this->endLine()) {
                 $event = $this->endBlock();
-                if ($this->trouble !== null) {
+                if ($this->failure !== null) {
                     return;
                 }
                 yield $event;
@@ -75,13 +75,13 @@ final class WatchParser
     {
         $event = $this->decode();
         [$this->type, $this->data] = ['', ''];
-        if ($this->trouble === null) {
+        if ($this->failure === null) {
             $this->id = $this->blockId;
         }
         return $event;
     }
 
-    /** Returns null for a comment, for a type of a later release, and with a trouble. */
+    /** Returns null for a comment, for a type of a later release, and after a failure. */
     private function decode(): ?Event
     {
         $type = $this->type;
@@ -100,9 +100,9 @@ final class WatchParser
         }
         if ($type === 'end' && Answer::has($data, ['error' => 'error'])) {
             /** @var array{error: array{message: string}} $data */
-            $this->trouble = new Failure('it ended the watch: ' . Text::quoted($data['error']['message']));
+            $this->failure = new Failure('it ended the watch: ' . Text::quoted($data['error']['message']));
         }
-        $this->trouble ??= new Failure("it sent a malformed $type event");
+        $this->failure ??= new Failure("it sent a malformed $type event");
         return null;
     }
 }
