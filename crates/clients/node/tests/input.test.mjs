@@ -1,14 +1,22 @@
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import tls from "node:tls";
 
 import { Client, RefusedError } from "../index.js";
 import { direct, limit, newName, node, program, proxy } from "./support.mjs";
 
 const week = 7 * 86_400_000;
 const left = async (name) => (await direct.get(name)).holders[0].expires_in_ms;
+
+function scratchFile(t) {
+  const folder = mkdtempSync(join(tmpdir(), "lockstead-"));
+  t.after(() => rmSync(folder, { recursive: true }));
+  return join(folder, "file");
+}
 
 test("wrong input is named before anything is sent", limit, async (t) => {
   const link = await proxy(t);
@@ -103,6 +111,59 @@ test("a key file that is no use is named, and its content is not", (t) => {
   }
   writeFileSync(keyFile, "\ufeff lsk_hidden\r\n");
   make();
+});
+
+test("a key file in UTF-16 is refused", (t) => {
+  const keyFile = scratchFile(t);
+  const make = () => new Client("https://127.0.0.1:1", { keyFile });
+  const isClear = ({ message }) =>
+    message.includes(keyFile) &&
+    /UTF-8/.test(message) &&
+    !/hidden/.test(message);
+  for (const key of [
+    "\ufefflsk_hidden",
+    "lsk_hidden",
+    "eyJ".padEnd(8_192, "a"),
+  ]) {
+    writeFileSync(keyFile, key, "utf16le");
+    assert.throws(make, isClear);
+  }
+});
+
+test("a CA file is refused unless all of it can be read", (t) => {
+  const ca = scratchFile(t);
+  const make = () => new Client("https://127.0.0.1:1", { ca });
+  const isClear = ({ message }) =>
+    message.includes(ca) && /PEM in UTF-8/.test(message);
+  const [pem] = tls.rootCertificates;
+  const utf16 = Buffer.from(`\ufeff${pem}`, "utf16le");
+  for (const content of [
+    "",
+    utf16,
+    utf16.subarray(2),
+    new X509Certificate(pem).raw,
+    Buffer.concat([Buffer.from(`${pem}\n`), utf16]),
+    `${pem}\n${pem.slice(0, 200)}`,
+    `${pem}\n"${pem}"`,
+  ]) {
+    writeFileSync(ca, content);
+    assert.throws(make, isClear);
+  }
+});
+
+test("both CAs of a bundle are trusted, however they are joined", (t) => {
+  const ca = scratchFile(t);
+  const both = tls.rootCertificates.slice(0, 2).map((pem) => pem.trim());
+  const { mock } = t.mock.method(tls, "createSecureContext");
+  for (const joint of ["", "\ufeff", "\r\n\r\n\ufeff", "\n  "]) {
+    writeFileSync(ca, `\ufeff${both.join(joint)}`);
+    new Client("https://127.0.0.1:1", { ca });
+    const [options] = mock.calls.at(-1).arguments;
+    assert.deepEqual(
+      options.ca.map((pem) => pem.trim()),
+      both,
+    );
+  }
 });
 
 test("the longest JWT fits a key file, but is no path", (t) => {

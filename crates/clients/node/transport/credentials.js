@@ -2,7 +2,7 @@
 
 "use strict";
 
-const { fs, tls } = require("../platform/builtins.js");
+const { crypto, fs, tls, util } = require("../platform/builtins.js");
 
 /** @typedef {import("../platform/log.js").Log} Log */
 
@@ -77,17 +77,6 @@ function bare(key) {
   return key.trim().replace(/^(["'])(.*)\1$/, "$2");
 }
 
-/**
- * The text of a file. Windows PowerShell writes UTF-16.
- *
- * @param {Buffer} bytes
- */
-function savedText(bytes) {
-  const isUtf16 = bytes[0] === 0xff && bytes[1] === 0xfe;
-  // trim() also removes a byte order mark.
-  return bytes.toString(isUtf16 ? "utf16le" : "utf8").trim();
-}
-
 /** @param {string | URL} file */
 function readKey(file) {
   // People mix up the key and its file.
@@ -102,11 +91,15 @@ function readKey(file) {
     throw Object.assign(unusable(`can't be read (${code})`), { code });
   }
   if (bytes.length > FILE_BYTES_MAX) {
-    throw unusable(`has more than ${FILE_BYTES_MAX} bytes: no key is so long`);
+    throw unusable(
+      `has more than ${FILE_BYTES_MAX} bytes: no key in UTF-8 is so long`,
+    );
   }
-  const key = bare(savedText(bytes));
+  const key = bare(new util.TextDecoder().decode(bytes));
   if (/^(lsk_|eyJ)[!-~]+$/.test(key)) return key;
-  throw unusable(key ? "must have one key, lsk_… or eyJ…" : "is empty");
+  throw unusable(
+    key ? "must be UTF-8 with one key, lsk_… or eyJ…" : "is empty",
+  );
 }
 
 /**
@@ -145,9 +138,39 @@ function trusting(file) {
   // Nodes want P-256. Offering it first saves a round trip, which on a blocked
   // event loop would take the handshake beyond the 10 s that a node allows.
   const ecdhCurve = "P-256:X25519:P-384:P-521";
-  // As a string, an empty file would stand for the system's certificates.
-  const ca = Buffer.from(savedText(fs.readFileSync(file)));
-  return tls.createSecureContext({ ca, ecdhCurve });
+  return tls.createSecureContext({ ca: readCertificates(file), ecdhCurve });
+}
+
+/**
+ * Each certificate is parsed here, because TLS skips in silence what it can't read.
+ *
+ * @param {string | URL} file
+ */
+function readCertificates(file) {
+  const text = new util.TextDecoder().decode(fs.readFileSync(file));
+  // trim() also removes the byte order marks that `cat` leaves in a bundle.
+  const lines = text
+    .split(/\n|(?<=-----)(?=\s*-----BEGIN)/)
+    .map((line) => line.trim());
+  const blocks = lines.join("\n").split(/^(?=[^#\n]*-----BEGIN)/m);
+  const certificates = blocks.filter((block) =>
+    /^[^#\n]*BEGIN.*CERTIFICATE-/.test(block),
+  );
+  const isText = !text.includes("\0");
+  if (isText && certificates.length > 0 && certificates.every(isCertificate))
+    return certificates;
+  throw new Error(
+    `the CA file ${file} must have whole certificates, as PEM in UTF-8`,
+  );
+}
+
+/** @param {string} pem */
+function isCertificate(pem) {
+  try {
+    return Boolean(new crypto.X509Certificate(pem));
+  } catch {
+    return false;
+  }
 }
 
 exports.Key = Key;
