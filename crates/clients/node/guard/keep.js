@@ -33,8 +33,8 @@ class KeepCheck {
     } catch (error) {
       options.signal?.throwIfAborted();
       if (error instanceof UnavailableError) throw error;
-      const { code, allowed } = /** @type {Refusal} */ (error);
-      if (code === "invalid_ttl") throw keepRefused(keep, allowed);
+      const { code, max } = /** @type {Refusal} */ (error);
+      if (code === "invalid_ttl") throw keepRefused(keep, max);
       // The acquire meets any other refusal too, and reports it.
       if (code !== "not_holder") return;
       this.#longestPassed = Math.max(this.#longestPassed, keep);
@@ -42,24 +42,13 @@ class KeepCheck {
   }
 }
 
-/** @typedef {Error & { code?: string, allowed?: unknown }} Refusal */
-
-/**
- * Reads the longest TTL from `allowed` of an `invalid_ttl` error.
- *
- * @param {unknown} allowed
- */
-function longestTtl(allowed) {
-  const [, longest] = /from \d+ to (\d+)/.exec(String(allowed)) ?? [];
-  return longest ? Number(longest) : undefined;
-}
+/** @typedef {Error & { code?: string, max?: number }} Refusal */
 
 /**
  * @param {number} keep
- * @param {unknown} allowed
+ * @param {number | undefined} longest the longest TTL of the cluster
  */
-function keepRefused(keep, allowed) {
-  const longest = longestTtl(allowed);
+function keepRefused(keep, longest) {
   const message =
     `a keep of ${keep} ms is longer than the longest ttl of this cluster` +
     (longest ? ` (${longest} ms)` : "") +
@@ -69,5 +58,4 @@ function keepRefused(keep, allowed) {
 
 exports.KeepCheck = KeepCheck;
 exports.keepRefused = keepRefused;
-exports.longestTtl = longestTtl;
 exports.TTL_MIN = TTL_MIN;

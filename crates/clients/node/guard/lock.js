@@ -4,7 +4,7 @@ const { RELEASE, RENEW } = require("../protocol/responses.js");
 const { checkForSuspend, now } = require("../platform/clock.js");
 const { NotHolderError, UnavailableError } = require("../protocol/errors.js");
 const { releaseDone } = require("../jobs/jobs.js");
-const { keepRefused, longestTtl, TTL_MIN } = require("./keep.js");
+const { keepRefused, TTL_MIN } = require("./keep.js");
 const { checkKeep, requireExclusive } = require("../protocol/checks.js");
 
 const dropped = new FinalizationRegistry((lease) => lease.drop());
@@ -167,8 +167,8 @@ class Lock {
     } catch (error) {
       if (error.code !== "invalid_ttl") throw error;
       // The work is done, so the other machines must not start it at once.
-      await markDone(longestTtl(error.allowed));
-      throw keepRefused(keep, error.allowed);
+      await markDone(error.max);
+      throw keepRefused(keep, error.max);
     }
   }
 }

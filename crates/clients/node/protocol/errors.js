@@ -37,7 +37,7 @@ class UnavailableError extends LocksteadError {
  * may be the first of a `pool`.
  */
 function refusal(error, asked, pool) {
-  const { code, message, holders = [], hold_off_ms = 0, allowed } = error;
+  const { code, message, holders = [], hold_off_ms = 0, max } = error;
   if (code === "not_holder") {
     return new NotHolderError(printable(message), { code });
   }
@@ -48,7 +48,8 @@ function refusal(error, asked, pool) {
   if (code === "already_done") return alreadyDone({ ...error, name: asked });
   // After a restore nothing is granted for a while, and nobody holds the lock.
   if (code !== "done" && (code !== "held" || hold_off_ms > 0)) {
-    return new RefusedError(message, allowed ? { code, allowed } : { code });
+    const hasMax = Number.isInteger(max) && max > 0;
+    return new RefusedError(message, hasMax ? { code, max } : { code });
   }
   const lock = { name: asked, ...error, holders };
   const left = holders.map((holder) => holder.expires_in_ms);
