@@ -7,7 +7,8 @@ package lockstead
 // may drop batches. Its sender then renews the locks in another way, but leaves the request open for a late answer.
 //
 // Each node has a record of how its batches went. The node gets no more batches while one is overdue, and for batchPause
-// after one has failed or was lost. An answered batch ends both early.
+// after one has failed or was lost. Any answered batch ends the first case. One that was sent after the failure
+// ends the second.
 
 import (
 	"context"
