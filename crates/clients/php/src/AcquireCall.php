@@ -17,13 +17,9 @@ final class AcquireCall
     /** Bounds the releases that were put off for this acquire, because the caller waits for them. */
     private const CLEANUP_SECONDS_MAX = 3.0;
 
-    /** @var array<array-key, true> the tokens that this process has released or lost during the request */
-    public array $revoked = [];
-    /** False if the caller gets a bare token. */
-    public bool $isForLock = false;
-
     private readonly Process $process;
     private readonly Registry $registry;
+    private readonly RegistryAcquire $entry;
     private readonly AcquireSelfWait $selfWait;
     private readonly ?string $holds;
     private readonly float $start;
@@ -31,28 +27,33 @@ final class AcquireCall
     /** @var array<string, mixed> those of the terms, without `zone_rule` once a node has refused that */
     private array $fields;
     private CleanupCancel $cancel;
-    private ?Guard $hold = null;
+    private ?Guard $guard = null;
     /** Whether the last try of the cleanup queue has finished all its tasks. */
     private bool $hasCaughtUp = true;
     private bool $isUnavailable = false;
     private bool $isSettled = false;
 
-    public function __construct(public readonly RetryCluster $cluster, public readonly Terms $terms)
-    {
+    public function __construct(
+        private readonly RetryCluster $cluster,
+        private readonly CleanupQueue $cleanup,
+        private readonly Terms $terms,
+        private readonly ?JobsSchedule $schedule = null,
+    ) {
         $this->process = new Process();
         $this->registry = Registry::current();
+        $this->entry = new RegistryAcquire($cluster, $terms->claim);
         $this->selfWait = new AcquireSelfWait($cluster, $terms);
         $this->holds = $terms->wait > 0 ? $this->registry->callerHolds->header($cluster) : null;
         $this->start = Clock::now();
         $this->polls = new AcquirePolls($this->start, $this->start + $terms->wait);
         $this->fields = $terms->fields();
-        $this->cancel = new CleanupCancel($cluster, $terms);
+        $this->cancel = new CleanupCancel($cluster, $cleanup, $terms);
     }
 
     /** @throws LocksteadException */
     public function lock(): Lock
     {
-        $this->isForLock = true;
+        $this->entry->isForLock = true;
         return $this->run(fn (): Lock => $this->toLock($this->obtain()));
     }
 
@@ -79,10 +80,10 @@ final class AcquireCall
         FatalErrors::register($this, $this->giveBack(...));
         $givesBack = new Finalizer($this->giveBack(...));
         try {
-            $this->hasCaughtUp = $this->cluster->cleanup->catchUp($this->cluster, $this->terms->wantedNames());
+            $this->hasCaughtUp = $this->cleanup->catchUp($this->terms->wantedNames());
             $this->completeReleases();
             if ($this->terms->owner !== null) {
-                $this->registry->addAcquire($this);
+                $this->registry->addAcquire($this->entry);
             }
             $result = $take();
             // The grant may have arrived just before a fork.
@@ -105,7 +106,7 @@ final class AcquireCall
         if ($this->terms->owner !== null) {
             $this->registry->completeReleases($this->cluster, $this->terms->claim, $this->until());
         }
-        $this->revoked = [];
+        $this->entry->revoked = [];
     }
 
     private function until(): float
@@ -118,12 +119,12 @@ final class AcquireCall
         [$terms, $name, $token] = [$this->terms, $this->terms->nameIn($answer), $answer->string('token')];
         $claim = $terms->pool === [] ? $terms->claim : new Claim(null, $name, $terms->sharing);
         $grant = $this->registry->addGrant(new RegistryGrant($this->registry, $this->cluster, $claim, $token));
-        $hold = $this->hold = new Guard($this->cluster, $grant, $terms, $answer, $this->process);
-        $hold->register();
-        if (array_key_exists($token, $this->revoked)) {
-            $hold->revoke();
+        $guard = $this->guard = new Guard($this->cluster, $this->cleanup, $grant, $terms, $answer, $this->process);
+        $guard->register();
+        if (array_key_exists($token, $this->entry->revoked)) {
+            $guard->revoke();
         }
-        return new Lock($hold, $name, $token, $answer->int('fence'), $terms->sharing, $answer->time('period'));
+        return new Lock($guard, $name, $token, $answer->int('fence'), $terms->sharing, $answer->time('period'));
     }
 
     /** Returns a grant that is still valid, and whose token this process has not begun to release meanwhile. */
@@ -135,7 +136,7 @@ final class AcquireCall
                 throw $this->alreadyDone($answer);
             }
             $answer->orThrow(isOfPool: $this->terms->pool !== []);
-            $isRevoked = array_key_exists($answer->string('token'), $this->revoked);
+            $isRevoked = array_key_exists($answer->string('token'), $this->entry->revoked);
             if (!$isRevoked && $answer->deadline() > Clock::now()) {
                 $this->cancel->clearExcept($answer);
                 return $answer;
@@ -144,7 +145,7 @@ final class AcquireCall
                 throw new UnavailableException('The answer came after the TTL was over. Use a longer one.', false);
             }
             $this->cancel->clear();
-            $this->cancel = new CleanupCancel($this->cluster, $this->terms);
+            $this->cancel = new CleanupCancel($this->cluster, $this->cleanup, $this->terms);
             if ($isRevoked) {
                 $this->completeReleases();
             }
@@ -154,13 +155,14 @@ final class AcquireCall
     /** Polls with one request id until it has a grant, or a refusal that ends the wait. */
     private function waitForAnswer(): Answer
     {
-        [$cleanup, $names] = [$this->cluster->cleanup, $this->terms->wantedNames()];
+        $names = $this->terms->wantedNames();
         // This client's own ended hold may be in the way, and its cleanup task can finish once any node answers.
-        $mayBlockItself = $cleanup->thatMayFree($names) !== [];
+        $mayBlockItself = $this->cleanup->thatMayFree($names) !== [];
         $isFirst = true;
         while (true) {
             $this->polls->beginRequest($isFirst);
-            $answer = $this->cancel->ask($this->request(), $this->polls);
+            $answer = $this->cancel->ask($this->request());
+            $this->cancel->notePlace($answer, $this->polls->isContinued);
             if ($answer->refuses('zone_rule') && array_key_exists('zone_rule', $this->fields)) {
                 unset($this->fields['zone_rule']);
                 continue;
@@ -170,7 +172,7 @@ final class AcquireCall
             if ($answer->code !== 'held' || !$asksAgain) {
                 return $answer;
             }
-            $this->hasCaughtUp = $cleanup->catchUp($this->cluster, $names, self::BETWEEN_POLLS_SECONDS_MAX);
+            $this->hasCaughtUp = $this->cleanup->catchUp($names, self::BETWEEN_POLLS_SECONDS_MAX);
             $this->polls->pause();
             $isFirst = false;
         }
@@ -198,7 +200,7 @@ final class AcquireCall
     private function alreadyDone(Answer $done): AlreadyDoneException
     {
         $name = $this->terms->name;
-        foreach ($this->terms->schedule?->warnings($done) ?? [] as $warning) {
+        foreach ($this->schedule?->warnings($done) ?? [] as $warning) {
             $this->cluster->log->warning("\"$name\": $warning");
         }
         [$period, $next] = [$done->time('period'), $done->time('next_period')];
@@ -208,11 +210,11 @@ final class AcquireCall
     private function unregister(): void
     {
         if (!$this->isSettled) {
-            $this->hold?->unregister();
+            $this->guard?->unregister();
         }
         if ($this->terms->owner !== null && !$this->process->isInherited()) {
             $until = Clock::now() + min($this->cluster->timeout, self::CLEANUP_SECONDS_MAX);
-            $this->registry->removeAcquire($this, $until);
+            $this->registry->removeAcquire($this->entry, $until);
         }
     }
 

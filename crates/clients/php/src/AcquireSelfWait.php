@@ -47,7 +47,7 @@ final class AcquireSelfWait
     {
         [$taken, $limit] = [0, $this->terms->claim->limit];
         foreach (Registry::current()->grantsOf($name) as $grant) {
-            $own = array_filter($grant->guards, static fn (Guard $guard): bool => $guard->isHeldByThisFiber());
+            $own = array_filter($grant->guards, static fn (RegistryGuard $guard): bool => $guard->isHeldByThisFiber());
             if ($own !== [] && $this->cluster->isSame($grant->cluster)) {
                 $taken += $grant->claim->permits;
                 $limit = min($limit, $grant->claim->limit);

@@ -24,8 +24,11 @@ final class CleanupCancel
     /** Whether the leader keeps a place in the queue for the next request. */
     private bool $hasPlace = false;
 
-    public function __construct(private readonly RetryCluster $cluster, private readonly Terms $terms)
-    {
+    public function __construct(
+        private readonly RetryCluster $cluster,
+        private readonly CleanupQueue $queue,
+        private readonly Terms $terms,
+    ) {
         $this->requestId = bin2hex(random_bytes(16));
         $this->process = new Process();
     }
@@ -35,16 +38,24 @@ final class CleanupCancel
      *
      * @throws LocksteadException
      */
-    public function ask(Request $request, AcquirePolls $polls): Answer
+    public function ask(Request $request): Answer
     {
         $this->hasOpenCopy = $this->hasOpenCopy || $this->call?->hasOpenCopy === true;
         $call = $this->call = new RetryLoop($this->cluster, $request, $this->call->abandonedWaits ?? []);
-        $answer = $call->run();
+        return $call->run();
+    }
+
+    /**
+     * Notes whether the answer leaves a place in the lock's queue.
+     *
+     * @param bool $isContinued whether the request has asked the leader to keep its place
+     */
+    public function notePlace(Answer $answer, bool $isContinued): void
+    {
         // Any other refusal may have come before the queue was reached.
         if (in_array($answer->code, [null, 'held', 'done', 'already_done'], true)) {
-            $this->hasPlace = $answer->code === 'held' && $polls->isContinued;
+            $this->hasPlace = $answer->code === 'held' && $isContinued;
         }
-        return $answer;
     }
 
     /** Ends all but the grant that the caller gets. */
@@ -81,7 +92,7 @@ final class CleanupCancel
         $cancel = new CleanupTask(Request::CANCEL, $body, $this->terms->wantedNames());
         // A forked child leaves the cancel to its parent.
         if (!$this->process->isInherited()) {
-            $this->cluster->cleanup->attempt($this->cluster, $cancel, $until);
+            $this->queue->attempt($cancel, $until);
         }
     }
 }

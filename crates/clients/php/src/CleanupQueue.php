@@ -8,8 +8,7 @@ namespace Lockstead;
  * The cancels and releases of one client that no node has answered.
  *
  * PHP can't work in the background, so they are tried briefly when the client acquires a lock, and never at exit. A
- * dropped task leaves its lock to expire. The methods take the cluster, because a cycle would keep its connections
- * open.
+ * dropped task leaves its lock to expire.
  *
  * @internal
  */
@@ -23,6 +22,10 @@ final class CleanupQueue
     private array $queue = [];
     private int|false $process = false;
 
+    public function __construct(private readonly RetryCluster $cluster)
+    {
+    }
+
     public function add(CleanupTask $task): void
     {
         $this->forgetThoseOfParent();
@@ -32,7 +35,7 @@ final class CleanupQueue
     }
 
     /** Tries a task until this time. Says whether a node has answered, and keeps the task if none has. */
-    public function attempt(RetryCluster $cluster, CleanupTask $task, float $until): bool
+    public function attempt(CleanupTask $task, float $until): bool
     {
         // It goes to the end, so that a task that is never answered holds up no others.
         unset($this->queue[spl_object_id($task)]);
@@ -44,7 +47,7 @@ final class CleanupQueue
         // A second node has its turn within the time.
         $request = new Request($task->path, $task->body, $until, min(1.0, $left / 2), isBrief: true);
         try {
-            (new RetryLoop($cluster, $request))->run();
+            (new RetryLoop($this->cluster, $request))->run();
         } catch (LocksteadException) {
             return false;
         }
@@ -57,14 +60,14 @@ final class CleanupQueue
      *
      * @param list<string> $names the locks that the caller wants, whose tasks come first
      */
-    public function catchUp(RetryCluster $cluster, array $names, float $seconds = INF): bool
+    public function catchUp(array $names, float $seconds = INF): bool
     {
         $this->forgetThoseOfParent();
         if ($this->queue === []) {
             return true;
         }
         $now = Clock::now();
-        $until = $now + min($seconds, $cluster->nodes->briefSeconds());
+        $until = $now + min($seconds, $this->cluster->nodes->briefSeconds());
         // A signal handler may add a task meanwhile, so the queue is not replaced.
         foreach ($this->queue as $id => $task) {
             if ($now - $task->since > self::AGE_SECONDS_MAX) {
@@ -72,7 +75,7 @@ final class CleanupQueue
             }
         }
         foreach ($this->thatMayFree($names) + $this->queue as $task) {
-            if (Clock::now() >= $until || !$this->attempt($cluster, $task, $until)) {
+            if (Clock::now() >= $until || !$this->attempt($task, $until)) {
                 return false;
             }
         }

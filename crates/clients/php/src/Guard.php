@@ -4,9 +4,7 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
-use Fiber;
 use Throwable;
-use WeakReference;
 
 /**
  * The state of a Lock, whose methods say what these do. It is an object of its own, so that it can be kept for the
@@ -14,14 +12,10 @@ use WeakReference;
  *
  * @internal
  */
-final class Guard
+final class Guard extends RegistryGuard
 {
     private const DEFAULT_TTL_MS = 30_000;
 
-    public readonly int $fence;
-
-    /** @var WeakReference<Fiber>|null the fiber that took the lock; null for the main program */
-    private readonly ?WeakReference $fiber;
     private readonly string $name;
     private readonly string $token;
     private readonly float $granted;
@@ -43,17 +37,16 @@ final class Guard
     private ?LocksteadException $lastError = null;
 
     public function __construct(
-        public readonly RetryCluster $cluster,
+        RetryCluster $cluster,
+        private readonly CleanupQueue $cleanup,
         private readonly RegistryGrant $grant,
         private readonly Terms $terms,
         Answer $answer,
         private readonly Process $process,
     ) {
-        $fiber = Fiber::getCurrent();
-        $this->fiber = $fiber === null ? null : WeakReference::create($fiber);
+        parent::__construct($cluster, $answer->int('fence'));
         $this->name = $terms->nameIn($answer);
         $this->token = $grant->token;
-        $this->fence = $answer->int('fence');
         $this->granted = Clock::now();
         $isJob = $answer->time('period') !== null;
         $this->report = $isJob ? new JobsSuccessReport($cluster, $terms->name, $this->fence) : null;
@@ -74,12 +67,6 @@ final class Guard
         $this->grant->remove($this);
         Registry::current()->callerHolds->remove($this);
         FatalErrors::forget($this);
-    }
-
-    public function isHeldByThisFiber(): bool
-    {
-        $current = Fiber::getCurrent();
-        return ($current === null ? $this->fiber === null : $this->fiber?->get() === $current) && $this->validFor() > 0;
     }
 
     public function validFor(): float
@@ -116,7 +103,6 @@ final class Guard
         $this->requireHeld();
     }
 
-    /** Notes that the token is gone, which this guard has not heard from the cluster itself. */
     public function revoke(?LocksteadException $cause = null): void
     {
         if ($this->validFor() > 0) {
@@ -228,7 +214,7 @@ final class Guard
     /** A keep whose time is over is a plain release. */
     private function isKeep(float $seconds): bool
     {
-        return $this->granted + $seconds - Clock::now() >= GuardKeep::SECONDS_MIN;
+        return $this->granted + $seconds - Clock::now() >= Request::TTL_SECONDS_MIN;
     }
 
     private function release(?Result $result): void
@@ -270,7 +256,7 @@ final class Guard
         // Another program with this owner may have the token by then.
         if ($this->terms->owner === null && !$this->process->isInherited()) {
             $release = new CleanupTask(Request::RELEASE, $this->releaseBody($result), $this->grant->claim->names);
-            $this->cluster->cleanup->attempt($this->cluster, $release, Clock::now() + $trySeconds);
+            $this->cleanup->attempt($release, Clock::now() + $trySeconds);
         }
     }
 
@@ -283,7 +269,7 @@ final class Guard
 
     private function keepFor(float $keep): void
     {
-        $left = max(GuardKeep::SECONDS_MIN, $this->granted + $keep - Clock::now());
+        $left = max(Request::TTL_SECONDS_MIN, $this->granted + $keep - Clock::now());
         $answer = $this->askToRenew(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);
         if ($answer->code === 'invalid_ttl') {
             // The work is done, so the other machines must not begin it now.

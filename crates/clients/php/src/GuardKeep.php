@@ -12,9 +12,6 @@ namespace Lockstead;
  */
 final class GuardKeep
 {
-    /** A lock can't be held for less. */
-    public const SECONDS_MIN = 0.1;
-
     /** The longest keep that the cluster has allowed. */
     private float $allowed = 0.0;
 
@@ -32,7 +29,7 @@ final class GuardKeep
      */
     public function check(string $name, float $keep, float $wait): void
     {
-        if ($keep < self::SECONDS_MIN || $keep <= $this->allowed) {
+        if ($keep < Request::TTL_SECONDS_MIN || $keep <= $this->allowed) {
             return;
         }
         $ttlMs = Seconds::toMilliseconds($keep);

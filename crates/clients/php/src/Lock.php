@@ -19,7 +19,7 @@ class Lock
 
     /** @internal */
     public function __construct(
-        private readonly Guard $hold,
+        private readonly Guard $guard,
         public readonly string $name,
         /** The secret that proves that the lock is yours. */
         public readonly string $token,
@@ -40,7 +40,7 @@ class Lock
     /** For how many seconds the lock is surely yours if you don't renew it. */
     public function validFor(): float
     {
-        return $this->hold->validFor();
+        return $this->guard->validFor();
     }
 
     /**
@@ -52,7 +52,7 @@ class Lock
      */
     public function lostReason(): ?string
     {
-        return $this->hold->lostReason();
+        return $this->guard->lostReason();
     }
 
     /**
@@ -65,7 +65,7 @@ class Lock
      */
     public function renew(): void
     {
-        $this->hold->renew();
+        $this->guard->renew();
     }
 
     /**
@@ -81,7 +81,7 @@ class Lock
     {
         // A mock has no period.
         if (isset($this->period)) {
-            $this->hold->keep(0);
+            $this->guard->keep(0);
         } else {
             $this->keep(0);
         }
@@ -127,14 +127,14 @@ class Lock
         if ($seconds > 0) {
             $this->sharing->requireExclusive('keep');
         }
-        $this->hold->keep($seconds);
+        $this->guard->keep($seconds);
     }
 
     public function __destruct()
     {
-        // A mock has no hold.
-        if (isset($this->hold)) {
-            $this->hold->abandon();
+        // A mock has no guard.
+        if (isset($this->guard)) {
+            $this->guard->abandon();
         }
     }
 
@@ -143,6 +143,6 @@ class Lock
         if ($this->period === null) {
             throw new InvalidArgumentException("{$result->value}() needs a lock with a schedule: use release()");
         }
-        $this->hold->finish($result);
+        $this->guard->finish($result);
     }
 }

@@ -14,9 +14,6 @@ namespace Lockstead;
  */
 final class Process
 {
-    /** @var list<Transport> This only keeps them from being freed. */
-    private static array $inherited = [];
-
     private readonly int|false $id;
 
     public function __construct()
@@ -36,14 +33,6 @@ final class Process
         if ($this->isInherited()) {
             $message = 'The process was forked during the call, which goes on only in the parent';
             throw new UnavailableException($message, maybeDone: true);
-        }
-    }
-
-    /** For a transport's destructor. A child that closed a connection would end its parent's TLS session. */
-    public function keepOpenInChild(Transport $transport): void
-    {
-        if ($this->isInherited()) {
-            self::$inherited[] = $transport;
         }
     }
 }

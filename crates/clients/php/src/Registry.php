@@ -21,7 +21,7 @@ final class Registry
 
     /** @var array<array-key, array<array-key, RegistryGrant>> by each of their names, and then by token */
     private array $grants = [];
-    /** @var array<int, AcquireCall> those with an owner, by object id */
+    /** @var array<int, RegistryAcquire> those with an owner, by object id */
     private array $acquires = [];
     /** @var array<int, RegistryRelease> by object id */
     private array $releases = [];
@@ -82,16 +82,16 @@ final class Registry
         return false;
     }
 
-    public function addAcquire(AcquireCall $acquire): void
+    public function addAcquire(RegistryAcquire $acquire): void
     {
         $this->acquires[spl_object_id($acquire)] = $acquire;
     }
 
     /** Also sends the releases that were put off for this acquire. It may be called twice. */
-    public function removeAcquire(AcquireCall $acquire, float $until): void
+    public function removeAcquire(RegistryAcquire $acquire, float $until): void
     {
         unset($this->acquires[spl_object_id($acquire)]);
-        foreach ($this->grantsOf($acquire->terms->claim->names[0]) as $grant) {
+        foreach ($this->grantsOf($acquire->claim->names[0]) as $grant) {
             $grant->resumeRelease($until);
         }
     }
@@ -100,7 +100,7 @@ final class Registry
     public function isAcquiring(RegistryGrant $grant): bool
     {
         foreach ($this->acquires as $acquire) {
-            $sharesToken = $acquire->terms->claim->sharesTokenWith($grant->claim);
+            $sharesToken = $acquire->claim->sharesTokenWith($grant->claim);
             if ($acquire->isForLock && $sharesToken && !$acquire->cluster->isOther($grant->cluster)) {
                 return true;
             }

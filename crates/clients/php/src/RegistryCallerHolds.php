@@ -20,14 +20,14 @@ final class RegistryCallerHolds
 
     public bool $hasAskedForToken = false;
 
-    /** @var array<int, array<int, Guard>> by caller, and then by object id */
+    /** @var array<int, array<int, RegistryGuard>> by caller, and then by object id */
     private array $holds = [];
     /** @var array<int, int> the caller of each hold, by object id */
     private array $callers = [];
     /** @var array<int, true> the holds outside a block, by object id */
     private array $guards = [];
 
-    public function add(Guard $hold): void
+    public function add(RegistryGuard $hold): void
     {
         $id = spl_object_id($hold);
         $this->callers[$id] = self::caller();
@@ -35,7 +35,7 @@ final class RegistryCallerHolds
         $this->holds[self::caller()][$id] = $hold;
     }
 
-    public function remove(Guard $hold): void
+    public function remove(RegistryGuard $hold): void
     {
         $id = spl_object_id($hold);
         $caller = $this->callers[$id] ?? 0;
@@ -46,12 +46,11 @@ final class RegistryCallerHolds
     }
 
     /** Notes that the lock which the caller has just taken is that of a block. */
-    public function enterBlock(Lock $lock): void
+    public function enterBlock(int $fence): void
     {
         $holds = $this->holds[self::caller()] ?? [];
         $id = array_key_last($holds);
-        // @mago-expect analysis:redundant-logical-operation A mock has no fence.
-        if ($id !== null && isset($lock->fence) && $holds[$id]->fence === $lock->fence) {
+        if ($id !== null && $holds[$id]->fence === $fence) {
             unset($this->guards[$id]);
         }
     }

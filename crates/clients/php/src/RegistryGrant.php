@@ -12,7 +12,7 @@ namespace Lockstead;
  */
 final class RegistryGrant
 {
-    /** @var array<int, Guard> by object id; some may have expired, or be in the middle of their end */
+    /** @var array<int, RegistryGuard> by object id; some may have expired, or be in the middle of their end */
     public array $guards = [];
     private float $keptUntil = -INF;
     /** Whether the last guard has ended while an acquire that may bring this token was in flight. */
@@ -28,12 +28,12 @@ final class RegistryGrant
     ) {
     }
 
-    public function add(Guard $guard): void
+    public function add(RegistryGuard $guard): void
     {
         $this->guards[spl_object_id($guard)] = $guard;
     }
 
-    public function remove(Guard $guard): void
+    public function remove(RegistryGuard $guard): void
     {
         unset($this->guards[spl_object_id($guard)]);
         $this->registry->prune($this);
@@ -95,7 +95,7 @@ final class RegistryGrant
 
     private function prepareRelease(): bool
     {
-        if ($this->isHeld() || $this->keptUntil - Clock::now() >= GuardKeep::SECONDS_MIN) {
+        if ($this->isHeld() || $this->keptUntil - Clock::now() >= Request::TTL_SECONDS_MIN) {
             return false;
         }
         if ($this->registry->isAcquiring($this)) {

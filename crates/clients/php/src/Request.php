@@ -23,6 +23,8 @@ final class Request
     public const DECLARE = '/v1/jobs/declare';
     public const JOB = '/v1/jobs/get?name=';
 
+    /** A lock can't be held for less. */
+    public const TTL_SECONDS_MIN = 0.1;
     /** Nodes give up after 5 s, so a try that is older than this is unlikely to be answered. */
     public const TRY_TIMEOUT_SECONDS = 6.0;
 

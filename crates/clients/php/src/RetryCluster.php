@@ -4,16 +4,13 @@ declare(strict_types=1);
 
 namespace Lockstead;
 
-use InvalidArgumentException;
-
 /**
- * What the calls of one client share: the nodes, the cluster's id, the keys and the open connections.
+ * What the calls of one client share: the nodes, the cluster's id, the API key and the open connections.
  *
  * @internal
  */
 final class RetryCluster
 {
-    public readonly CleanupQueue $cleanup;
     /** The id of the first cluster that has answered. */
     public ?string $id = null;
     /** Whether the log already says that renewals fail. */
@@ -24,25 +21,12 @@ final class RetryCluster
     public function __construct(
         public readonly RetryNodes $nodes,
         public readonly float $timeout,
-        public readonly TransportCredentials $keys,
+        public readonly TransportCredentials $credentials,
         private readonly string $ca,
         public readonly Log $log,
     ) {
         if ($nodes->isSecure && $ca !== '') {
-            self::checkCa($ca);
-        }
-        $this->cleanup = new CleanupQueue();
-    }
-
-    /** OpenSSL reads the file only for a connection, and its error would look like the fault of the node. */
-    private static function checkCa(string $ca): void
-    {
-        if (!is_readable($ca)) {
-            throw new InvalidArgumentException("The certificates to trust can't be read from $ca");
-        }
-        $start = is_file($ca) ? file_get_contents($ca, length: 2) : '';
-        if ($start === "\xFF\xFE" || $start === "\xFE\xFF") {
-            throw new InvalidArgumentException("The certificates to trust in $ca are in UTF-16: save them as UTF-8");
+            TransportCredentials::checkCa($ca);
         }
     }
 

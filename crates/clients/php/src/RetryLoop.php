@@ -49,7 +49,7 @@ final class RetryLoop
         $hedgesEagerly = $request->isOfGuard && count($cluster->nodes->givenUrls()) === 1;
         $this->timer = new RetryTimer($cluster->nodes, $request->hedgeDelay, $hedgesEagerly);
         $this->failures = new RetryFailures($cluster);
-        $this->key = $cluster->keys->first();
+        $this->key = $cluster->credentials->first();
     }
 
     /**
@@ -265,7 +265,7 @@ final class RetryLoop
 
     private function judge(TransportExchange $try): Answer|Failure
     {
-        $answer = Answer::of($try);
+        $answer = $try->answer();
         [$ours, $theirs] = [$this->cluster->id, $try->clusterId()];
         $isForeign = $ours !== null && $theirs !== null && $theirs !== $ours;
         if ($answer instanceof Failure) {
@@ -315,7 +315,7 @@ final class RetryLoop
             return false;
         }
         $this->refusedKeys[] = $refused;
-        $this->key = $this->cluster->keys->otherThan($this->refusedKeys);
+        $this->key = $this->cluster->credentials->otherThan($this->refusedKeys);
         return $this->key !== null;
     }
 

@@ -28,6 +28,9 @@ final class Transport
     /** libcurl's codes for a certificate that is not trusted, and for a CA file that is unusable. */
     private const CERTIFICATE_ERRORS = [51, 60, 77];
 
+    /** @var list<Transport> This only keeps them from being freed. */
+    private static array $inherited = [];
+
     private readonly Process $process;
     private readonly CurlMultiHandle $multi;
     /** @var array<int, array{CurlHandle, TransportExchange}> by the object id of the handle */
@@ -109,9 +112,12 @@ final class Transport
         return $this->process->isInherited();
     }
 
+    /** A child that closed a connection would end its parent's TLS session. */
     public function __destruct()
     {
-        $this->process->keepOpenInChild($this);
+        if ($this->isInherited()) {
+            self::$inherited[] = $this;
+        }
     }
 
     /** @return array<int, scalar|list<string>|Closure> */

@@ -7,7 +7,9 @@ namespace Lockstead;
 use InvalidArgumentException;
 
 /**
- * The API key of a client. The options come first, then LOCKSTEAD_KEY, then LOCKSTEAD_KEY_FILE.
+ * The API key of a client, and the check of its CA file.
+ *
+ * For the key, the options come first, then LOCKSTEAD_KEY, then LOCKSTEAD_KEY_FILE.
  *
  * A program may inherit a LOCKSTEAD_KEY_FILE that is meant for the command line. So the variable is ignored with http
  * endpoints.
@@ -48,6 +50,18 @@ final class TransportCredentials
         }
         $this->current = TransportKey::fromFile($file);
         $this->path = $file;
+    }
+
+    /** OpenSSL reads the file only for a connection, and its error would look like the fault of the node. */
+    public static function checkCa(string $ca): void
+    {
+        if (!is_readable($ca)) {
+            throw new InvalidArgumentException("The certificates to trust can't be read from $ca");
+        }
+        $start = is_file($ca) ? file_get_contents($ca, length: 2) : '';
+        if ($start === "\xFF\xFE" || $start === "\xFE\xFF") {
+            throw new InvalidArgumentException("The certificates to trust in $ca are in UTF-16: save them as UTF-8");
+        }
     }
 
     public function first(): ?TransportKey

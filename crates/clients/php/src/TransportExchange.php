@@ -115,6 +115,14 @@ final class TransportExchange
         $this->isOver = true;
     }
 
+    /** Judges an exchange that is over. */
+    public function answer(): Answer|Failure
+    {
+        $path = explode('?', $this->path)[0];
+        $isOfNode = $this->clusterId() !== null;
+        return $this->failure ?? Answer::of($path, $this->status, $this->body, $isOfNode, $this->sent);
+    }
+
     /** Whether the body has no end. Its reader takes the bytes out of `body` as they come. */
     public function isEventStream(): bool
     {

@@ -119,7 +119,7 @@ final class Watch
         unset($this->wrongPaths[$node->url]);
         $this->hasDelivered = false;
         $path = $this->path . ($this->after === null ? '' : '&after=' . rawurlencode($this->after));
-        $try = new TransportExchange($node, $path, null, null, $this->cluster->keys->first());
+        $try = new TransportExchange($node, $path, null, null, $this->cluster->credentials->first());
         $transport = $this->cluster->newTransport();
         try {
             $transport->start($try);
@@ -173,7 +173,7 @@ final class Watch
     /** @throws LocksteadException unless another node or another key may do better */
     private function refusal(TransportExchange $try): ?Failure
     {
-        $answer = $try->status === 200 ? new Failure('HTTP 200, but not an event stream', true) : Answer::of($try);
+        $answer = $try->status === 200 ? new Failure('HTTP 200, but not an event stream', true) : $try->answer();
         if ($answer instanceof Failure) {
             return $answer;
         }
@@ -187,7 +187,7 @@ final class Watch
         }
         if ($try->key !== null && in_array($answer->code, ['unauthenticated', 'forbidden'], true)) {
             $this->refusedKeys[] = $try->key;
-            if ($this->cluster->keys->otherThan($this->refusedKeys) !== null) {
+            if ($this->cluster->credentials->otherThan($this->refusedKeys) !== null) {
                 return null;
             }
         }
