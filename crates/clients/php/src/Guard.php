@@ -14,19 +14,12 @@ use Throwable;
  */
 final class Guard extends RegistryGuard
 {
-    private const DEFAULT_TTL_MS = 30_000;
-
     private readonly string $name;
     private readonly string $token;
     private readonly float $granted;
     /** Only for a scheduled job. */
     private readonly ?JobsSuccessReport $report;
-    /** What the renewals ask for. The lock's own TTL may be that of another guard with the same owner. */
-    private readonly int $ownTtlMs;
-    /** Whether the cluster has lowered its longest TTL since the grant. */
-    private bool $isTtlRefused = false;
-    private float $ttl = 0.0;
-    private float $deadline = 0.0;
+    private readonly Renewer $renewer;
     private bool $isReleased = false;
     /** Whether it is decided if a lost lock is released. The program's first way of ending it counts. */
     private bool $isLossSettled = false;
@@ -50,8 +43,7 @@ final class Guard extends RegistryGuard
         $this->granted = Clock::now();
         $isJob = $answer->time('period') !== null;
         $this->report = $isJob ? new JobsSuccessReport($cluster, $terms->name, $this->fence) : null;
-        $this->ownTtlMs = $terms->ttlMs > 0 ? $terms->ttlMs : self::DEFAULT_TTL_MS;
-        $this->extend($answer);
+        $this->renewer = new Renewer($cluster, $this->name, $this->token, $terms->ttlMs, $answer);
     }
 
     /** From now on this guard counts for its token, and is released after a fatal error. */
@@ -71,13 +63,14 @@ final class Guard extends RegistryGuard
 
     public function validFor(): float
     {
-        return $this->isOurs() && $this->lostReason() === null ? max(0.0, $this->deadline - Clock::now()) : 0.0;
+        $isHeld = $this->isOurs() && $this->lostReason() === null;
+        return $isHeld ? max(0.0, $this->renewer->deadline - Clock::now()) : 0.0;
     }
 
     /** @return 'expired'|'not_holder'|'wrong_cluster'|null */
     public function lostReason(): ?string
     {
-        if ($this->isOurs() && Clock::now() >= $this->deadline) {
+        if ($this->isOurs() && Clock::now() >= $this->renewer->deadline) {
             $this->lose(null);
         }
         return $this->lostReason;
@@ -86,17 +79,11 @@ final class Guard extends RegistryGuard
     public function renew(): void
     {
         $this->requireHeld();
-        if ($this->validFor() > $this->ttl * 3 / 4) {
+        if ($this->validFor() > $this->renewer->ttl * 3 / 4) {
             return;
         }
         try {
-            $answer = $this->askToRenew($this->isTtlRefused ? [] : ['ttl_ms' => $this->ownTtlMs]);
-            if ($answer->code === 'invalid_ttl' && !$this->isTtlRefused) {
-                $this->isTtlRefused = true;
-                $answer = $this->askToRenew();
-            }
-            $this->extend($answer->orThrow());
-            $this->cluster->hasWarnedOfRenewals = false;
+            $this->renewer->renew();
         } catch (LocksteadException $error) {
             $this->lose($error);
         }
@@ -164,12 +151,6 @@ final class Guard extends RegistryGuard
         $this->unregister();
     }
 
-    private function extend(Answer $answer): void
-    {
-        $this->deadline = $answer->deadline();
-        $this->ttl = min($answer->int('ttl_ms'), $this->ownTtlMs) / 1000;
-    }
-
     /** A forked child has the object, but not the lock. */
     private function isOurs(): bool
     {
@@ -203,7 +184,7 @@ final class Guard extends RegistryGuard
     private function end(float|Result $ending): void
     {
         if ($ending === Result::Done) {
-            $this->report?->deliver($this->untilDeadline(Request::RELEASE, $this->releaseBody($ending)));
+            $this->report?->deliver($this->renewer->untilDeadline(Request::RELEASE, $this->releaseBody($ending)));
         } elseif (!$ending instanceof Result && $this->isKeep($ending)) {
             $this->keepFor($ending);
         } else {
@@ -222,7 +203,7 @@ final class Guard extends RegistryGuard
         try {
             if ($result === null) {
                 $until = Clock::now() + $this->cluster->timeout;
-                $this->grant->release($this->cluster, $this->name, $until, $this->deadline);
+                $this->grant->release($this->cluster, $this->name, $until, $this->renewer->deadline);
             } else {
                 $this->cluster->ask(Request::RELEASE, $this->releaseBody($result));
             }
@@ -270,30 +251,13 @@ final class Guard extends RegistryGuard
     private function keepFor(float $keep): void
     {
         $left = max(Request::TTL_SECONDS_MIN, $this->granted + $keep - Clock::now());
-        $answer = $this->askToRenew(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);
+        $answer = $this->renewer->ask(['ttl_ms' => Seconds::toMilliseconds($left), 'done' => true]);
         if ($answer->code === 'invalid_ttl') {
             // The work is done, so the other machines must not begin it now.
-            $this->askToRenew(['ttl_ms' => GuardKeep::maximumMs($answer), 'done' => true])->orThrow();
+            $this->renewer->ask(['ttl_ms' => GuardKeep::maximumMs($answer), 'done' => true])->orThrow();
             throw GuardKeep::refusal($keep, $answer);
         }
         $answer->orThrow();
-    }
-
-    /**
-     * Tries until a node answers, or until the deadline.
-     *
-     * @param array<string, int|bool|null> $terms
-     */
-    private function askToRenew(array $terms = []): Answer
-    {
-        $body = ['name' => $this->name, 'token' => $this->token] + $terms;
-        return (new RetryLoop($this->cluster, $this->untilDeadline(Request::RENEW, $body)))->run();
-    }
-
-    /** @param array<string, mixed> $body */
-    private function untilDeadline(string $path, array $body): Request
-    {
-        return new Request($path, $body, $this->deadline, min(1.0, $this->ttl / 8), isOfGuard: true);
     }
 
     private function lose(?LocksteadException $error): void
@@ -326,7 +290,7 @@ final class Guard extends RegistryGuard
         $error = $this->lastError?->getMessage();
         $why = match ($this->lostReason()) {
             'expired' => $error === null
-                ? "it has expired, because it was not renewed within its ttl of {$this->ttl} s"
+                ? "it has expired, because it was not renewed within its ttl of {$this->renewer->ttl} s"
                 : "it has expired, because no renewal succeeded in time. $error",
             'not_holder' => (string) $error,
             'wrong_cluster' => "an endpoint leads to another cluster. $error",
