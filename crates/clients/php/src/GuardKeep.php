@@ -52,9 +52,8 @@ final class GuardKeep
     /** The longest TTL that an `invalid_ttl` error allows, in milliseconds. */
     public static function maximumMs(Answer $refusal): ?int
     {
-        $found = [];
-        $text = "{$refusal->string('allowed')} {$refusal->string('message')}";
-        return preg_match('/from \d+ to (\d+)/', $text, $found) === 1 ? (int) $found[1] : null;
+        $maximumMs = $refusal->int('max');
+        return $maximumMs > 0 ? $maximumMs : null;
     }
 
     public static function refusal(float $keep, Answer $refusal): RefusedException
