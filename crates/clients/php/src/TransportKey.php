@@ -43,7 +43,7 @@ final class TransportKey
             $text === false, $warnings->first !== '' => "can't be read: {$warnings->first}",
             strlen($text) > self::FILE_BYTES_MAX => 'is too long for a key',
             $secret === '' => 'is empty',
-            preg_match('/^[!-~]+$/', $secret) !== 1 => 'must contain the key and nothing else',
+            preg_match('/^[!-~]+$/', $secret) !== 1 => 'must be UTF-8, and contain the key and nothing else',
             default => null,
         };
         if ($problem !== null) {

@@ -93,4 +93,32 @@ final class InputTest extends TestCase
         $this->expectExceptionMessageMatches('/^(?!.*cret).*' . preg_quote($word, '/') . '/s');
         new Client(...$options);
     }
+
+    public static function wrongFiles(): array
+    {
+        $pem = "-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n";
+        $utf16 = fn (string $ascii): string => chunk_split($ascii, 1, "\0");
+        return [
+            'CA in UTF-16' => ['ca', "\xFF\xFE" . $utf16($pem), 'PEM in UTF-8'],
+            'CA in UTF-16 without a mark' => ['ca', $utf16($pem), 'PEM in UTF-8'],
+            'CA in DER' => ['ca', "\x30\x82\x01\x00", 'PEM in UTF-8'],
+            'empty CA' => ['ca', '', 'PEM in UTF-8'],
+            'second CA in UTF-16' => ['ca', $pem . $utf16($pem), 'PEM in UTF-8'],
+            'second CA indented' => ['ca', "$pem  $pem", 'BEGIN line'],
+            'second CA after a blank line and a mark' => ['ca', "$pem\n\u{FEFF}$pem", 'BEGIN line'],
+            'key in UTF-16' => ['keyFile', "\xFF\xFE" . $utf16('lsk_secret'), 'UTF-8'],
+            'key in UTF-16 without a mark' => ['keyFile', $utf16('lsk_secret'), 'UTF-8'],
+        ];
+    }
+
+    /** @dataProvider wrongFiles */
+    public function testAWrongFileIsNamedWithItsCause(string $option, string $content, string $cause): void
+    {
+        $file = tmpfile();
+        fwrite($file, $content);
+        $path = stream_get_meta_data($file)['uri'];
+        $this->expectException(InvalidArgumentException::class);
+        $this->expectExceptionMessageMatches('/' . preg_quote($path, '/') . " must be .*$cause/");
+        new Client('https://127.0.0.1', ...[$option => $path]);
+    }
 }
