@@ -5,7 +5,7 @@ require_relative 'test_case'
 # The limit on the acquires under way, and the callers that queue for it.
 class AdmissionTest < TestCase
   FIRST_LIMIT = 64
-  %i[Admission Limit Ticket].each { const_set(_1, Lockstead.const_get(_1)) }
+  %i[Admission AdmissionLimit AdmissionEntry].each { const_set(_1, Lockstead.const_get(_1)) }
 
   def setup
     super
@@ -13,7 +13,7 @@ class AdmissionTest < TestCase
   end
 
   def test_one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back
-    limit = Limit.new
+    limit = AdmissionLimit.new
     limit.note_answer(0, 0.001, queued: false)
     FIRST_LIMIT.times { limit.note_answer(1, 5, queued: true) }
     assert_equal FIRST_LIMIT / 2, limit.size
@@ -22,7 +22,7 @@ class AdmissionTest < TestCase
   end
 
   def test_a_slow_disk_is_no_overload_but_an_old_grant_excuses_little
-    limit = Limit.new
+    limit = AdmissionLimit.new
     limit.note_answer(0, 0.001, queued: false)
     limit.note_grant({ ttl_ms: 30_000, expires_in_ms: 29_700 })
     limit.note_answer(1, 1.95, queued: true)
@@ -35,8 +35,14 @@ class AdmissionTest < TestCase
   def test_queued_callers_have_no_thread_of_the_client_and_get_places_in_order
     first, = fill
     order = []
-    callers = Array.new(3) { |number| queue_up { Ticket.new(@admission).run(Float::INFINITY) { order << number } } }
-    eventually('only the lag meter runs') { (Thread.list - @threads_before).one? { _1.inspect.include?(LIB) } }
+    callers = Array.new(3) do |number|
+      queue_up do
+        AdmissionEntry.new(@admission).run(Float::INFINITY) do
+          order << number
+        end
+      end
+    end
+    eventually('only the meter runs') { (Thread.list - @threads_before).one? { _1.inspect.include?(LIB) } }
     @admission.acquires.leave(first)
     callers.each(&:join)
     assert_equal [0, 1, 2], order
@@ -45,7 +51,7 @@ class AdmissionTest < TestCase
   def test_a_caller_that_is_turned_away_learns_of_the_trouble
     fill
     @admission.trouble = 'a node: connection refused'
-    error = assert_raises(Lockstead::Unavailable) { Ticket.new(@admission).run(Lockstead.now) { flunk } }
+    error = assert_raises(Lockstead::Unavailable) { AdmissionEntry.new(@admission).run(Lockstead.now) { flunk } }
     assert_match(/nothing was sent.*connection refused/, error.message)
     assert_equal 0, queue_size
   end
@@ -59,7 +65,7 @@ class AdmissionTest < TestCase
       others.each { @admission.acquires.leave(_1) }
       struck = caller.value
       eventually('the client is idle') { idle? }
-      assert_equal [0, 0, {}], [queue_size, line_state(:@placed).size, @node.locks], "step #{step}"
+      assert_equal [0, 0, {}], [queue_size, semaphore_state(:@placed).size, @node.locks], "step #{step}"
       !struck
     end
     assert_operator last, :>, 20
@@ -74,8 +80,8 @@ class AdmissionTest < TestCase
 
   def test_a_forked_child_has_all_places
     said = program(<<~RUBY)
-      line = client.instance_variable_get(:@cluster).admission.acquires
-      #{FIRST_LIMIT}.times { line.enter(Object.new) }
+      semaphore = client.instance_variable_get(:@cluster).admission.acquires
+      #{FIRST_LIMIT}.times { semaphore.enter(Object.new) }
       Process.wait(fork { client.lock('x') { puts 'ran' } })
     RUBY
     assert_equal "ran\n", said
@@ -97,8 +103,8 @@ class AdmissionTest < TestCase
   private
 
   def admission_of(client) = client.instance_variable_get(:@cluster).admission
-  def line_state(name) = @admission.acquires.instance_variable_get(name)
-  def queue_size = line_state(:@queue).size
+  def semaphore_state(name) = @admission.acquires.instance_variable_get(name)
+  def queue_size = semaphore_state(:@queue).size
 
   # Takes all places, and returns who has them.
   def fill = Array.new(@admission.limit.size) { Object.new.tap { |member| assert @admission.acquires.enter(member) } }

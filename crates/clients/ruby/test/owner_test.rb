@@ -166,7 +166,7 @@ class OwnerTest < TestCase
       end
       sleep 0.01 until Thread.list.one?
       GC.start
-      p %i[Hold Lease Acquisition].map { ObjectSpace.each_object(Lockstead.const_get(_1)).count }.max < 15
+      p %i[Hold Lease AcquireCall].map { ObjectSpace.each_object(Lockstead.const_get(_1)).count }.max < 15
     RUBY
     assert_equal "true\n", said
   end

@@ -13,7 +13,7 @@ class RenewerQueueTest < Minitest::Test
   end
 
   def setup
-    @queue = Lockstead.const_get(:RenewalQueue).new
+    @queue = Lockstead.const_get(:RenewerQueue).new
     @leases = Array.new(1000) { |number| FakeLease.new(number / 10, 0, 0) }
     @leases.each { |lease| @queue.add(lease) }
   end

@@ -4,7 +4,7 @@ module Lockstead
   # One attempt to take a lock. The caller's thread calls +grant+ or +lease+, and +abandon+ if it does not take over the
   # result. Whatever was granted, or may have been, is then given back. But a grant with an owner stays: another program
   # with that owner may have got it too, and count on it.
-  class Acquisition # :nodoc:
+  class AcquireCall # :nodoc:
     # No lock has this token.
     NO_TOKEN = '0' * 32
     # The shortest time between two requests that wait, in seconds.
@@ -12,7 +12,7 @@ module Lockstead
     # The codes of a grant, and of a lock that was found held.
     DECIDED = [nil, 'held', 'done', 'already_done'].freeze
 
-    # What all acquisitions of a client share, such as the longest keep that the cluster has allowed.
+    # What all acquires of a client share, such as the longest keep that the cluster has allowed.
     Shared = Struct.new(:cluster, :renewer, :cleanup, :keep_checked)
 
     attr_reader :cluster, :terms
@@ -26,8 +26,8 @@ module Lockstead
       @keep = keep
       @self_wait = SelfWait.new
       @holds = CallerHolds.header(@cluster) if @wait.positive?
-      @ticket = Ticket.new(@cluster.admission, may_skip: terms.holders_max > Waiters::AT_NODES_MAX)
-      @bell = Bell.new
+      @entry = AdmissionEntry.new(@cluster.admission, may_skip: terms.holders_max > Waiters::AT_NODES_MAX)
+      @waker = Waker.new
       @mutex = Mutex.new
       @pid = Process.pid
     end
@@ -52,7 +52,7 @@ module Lockstead
       return if @pid != Process.pid
 
       @ending = ending
-      @bell.cancel
+      @waker.cancel
       Background.start { settle }
     end
 
@@ -66,12 +66,12 @@ module Lockstead
       wait_end = @start + @wait
       key = @fields.values_at(*Waiters::KEY) if @wait.positive?
       begin
-        @ticket.run(wait_end + @cluster.timeout, key:, wait_end:, holds: @holds) do |give_up|
+        @entry.run(wait_end + @cluster.timeout, key:, wait_end:, holds: @holds) do |give_up|
           @give_up = give_up
-          @ticket.skipped? ? @cluster.admission.waiters.try_once(key, @start, &block) : block.call
+          @entry.skipped? ? @cluster.admission.waiters.try_once(key, @start, &block) : block.call
         end
       rescue Waiters::Full
-        @ticket = Ticket.new(@cluster.admission)
+        @entry = AdmissionEntry.new(@cluster.admission)
         retry
       end
     end
@@ -82,7 +82,7 @@ module Lockstead
         next if @settled
 
         @settled = true
-        @ticket.close
+        @entry.close
         give_back
       end
     rescue Error => e
@@ -98,12 +98,12 @@ module Lockstead
 
     # Returns nil if it was abandoned.
     def take
-      return if @bell.cancelled?
+      return if @waker.cancelled?
       raise Unavailable, Background::FORKED if @pid != Process.pid
 
       wait_for_release if @terms.owner
       check_keep
-      queued = @start..(@ticket.skipped? ? @start : @start + @wait)
+      queued = @start..(@entry.skipped? ? @start : @start + @wait)
       while ask_until_granted(queued) && crossed_release?
         @grant = nil
         wait_for_release
@@ -115,12 +115,12 @@ module Lockstead
 
     # The cluster would answer with the token that is about to be freed.
     def wait_for_release
-      while !@bell.cancelled? && Registry.releasing?(self, @bell)
+      while !@waker.cancelled? && Registry.releasing?(self, @waker)
         if Lockstead.now >= @give_up
           raise Unavailable, "no node has answered the earlier release of #{@terms.name.inspect} in time"
         end
 
-        @bell.wait_until(@give_up)
+        @waker.wait_until(@give_up)
       end
     end
 
@@ -132,7 +132,7 @@ module Lockstead
       return if @keep < Terms::KEPT_MIN || @keep <= @shared.keep_checked
 
       request = Request.renew(@terms.name, NO_TOKEN, ttl_ms: Input.milliseconds(:keep, @keep), done: true)
-      answer = @cluster.call(request, @bell, give_up: @give_up)
+      answer = @cluster.call(request, @waker, give_up: @give_up)
       # The acquire meets any other refusal too.
       case answer&.code
       when 'invalid_ttl' then raise answer.keep_refused(@keep)
@@ -144,17 +144,17 @@ module Lockstead
     # without a wait: the acquire of a free lock then keeps its place until the answer.
     def ask_until_granted(queued)
       begin_request_id
-      tries_first = @ticket.busy?
-      while (answer = ask(plan = WaitPlan.new(queued, tries_first:, busy: @ticket.busy?)))
+      tries_first = @entry.busy?
+      while (answer = ask(plan = PollPlan.new(queued, tries_first:, busy: @entry.busy?)))
         continued = plan.continued?(answer.sent)
-        @leftovers.has_place = continued && answer.code == 'held' if DECIDED.include?(answer.code)
+        @cancel.has_place = continued && answer.code == 'held' if DECIDED.include?(answer.code)
         JobWarnings.pass_on(@cluster.log, @terms.name, answer.warnings)
         raise already_done(answer) if answer.code == 'already_done'
 
         if answer.refuses?('zone_rule') && @fields.key?(:zone_rule)
           @fields = @fields.except(:zone_rule)
         elsif answer.code == 'held' && (continued || Lockstead.now < queued.end)
-          @bell.wait_until(answer.sent + ASK_INTERVAL) until tries_first || Lockstead.now >= answer.sent + ASK_INTERVAL
+          @waker.wait_until(answer.sent + ASK_INTERVAL) until tries_first || Lockstead.now >= answer.sent + ASK_INTERVAL
           tries_first = false
         elsif answer.code && @terms.pool?
           raise answer.pool_refused
@@ -165,23 +165,23 @@ module Lockstead
         end
       end
     ensure
-      @grant ? @leftovers.cancel_except(@fields, @grant) : @leftovers.cancel_all(@fields)
+      @grant ? @cancel.cancel_except(@fields, @grant) : @cancel.cancel_all(@fields)
     end
 
     def begin_request_id
-      @leftovers = Leftovers.new(@cluster, @shared.cleanup)
+      @cancel = CleanupCancel.new(@cluster, @shared.cleanup)
       @fields = @fields.merge(request_id: SecureRandom.hex(16))
     end
 
     def ask(plan)
       request = Request.acquire(plan, @holds) { fields_for_try }
-      call = Call.new(@cluster, request, @bell, give_up: @give_up, on_trouble: @ticket.method(:note_trouble))
-      request.wait.positive? ? @ticket.begin_wait : @ticket.begin_request
+      call = RetryLoop.new(@cluster, request, @waker, give_up: @give_up, on_trouble: @entry.method(:note_trouble))
+      request.wait.positive? ? @entry.begin_wait : @entry.begin_request
       answer = call.run
-      @ticket.note_answer(answer) if answer && DECIDED.include?(answer.code)
+      @entry.note_answer(answer) if answer && DECIDED.include?(answer.code)
       answer
     ensure
-      @leftovers.note(call)
+      @cancel.note(call)
     end
 
     # This runs just before a try is sent, because only then does a new client know which cluster it talks to. A nested
@@ -203,7 +203,7 @@ module Lockstead
 
     # The cluster may count an expired grant for longer than we may. It would be in the way of the next request.
     def discard_expired
-      @leftovers.cancel_all(@fields, granted: true)
+      @cancel.cancel_all(@fields, granted: true)
       begin_request_id
       raise Unavailable, 'the lock had expired when the answer came: use a longer TTL' if Lockstead.now > @give_up
     end
@@ -215,9 +215,9 @@ module Lockstead
       elsif @lease
         @lease.withdraw
       elsif @grant && !@terms.owner
-        @leftovers.cancel_all(@fields, granted: true)
+        @cancel.cancel_all(@fields, granted: true)
       end
     end
   end
-  private_constant :Acquisition
+  private_constant :AcquireCall
 end

@@ -2,7 +2,7 @@
 
 module Lockstead
   # The wait of one request for a lock. A long wait is a row of polls, between which the leader keeps its place.
-  class WaitPlan # :nodoc:
+  class PollPlan # :nodoc:
     # The longest wait of one request, in seconds. Only its answer shows that its connection is still alive.
     POLL_MAX = 5
     # The same for a try that borrows a connection.
@@ -40,5 +40,5 @@ module Lockstead
 
     def longest = borrowing ? [BRIEF, @longest].min : @longest
   end
-  private_constant :WaitPlan
+  private_constant :PollPlan
 end

@@ -3,7 +3,7 @@
 module Lockstead
   # The number of acquires that a client may have under way. Like TCP's congestion window, it grows while answers are
   # quick, and is halved when they are slow. All times are in seconds.
-  class Limit # :nodoc:
+  class AdmissionLimit # :nodoc:
     SIZE_MIN = 16
     SIZE_FIRST = 64
     SIZE_MAX = 2048
@@ -52,5 +52,5 @@ module Lockstead
 
     def slow?(took) = took > [SLOW_FROM, 1.5 * @quickest.to_f].max + (COMMITS_PER_ANSWER * @commit)
   end
-  private_constant :Limit
+  private_constant :AdmissionLimit
 end

@@ -1,11 +1,11 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # A limited number of places, and a FIFO queue for them. Any object can stand for a caller.
+  # A semaphore: a limited number of places, and a FIFO queue for them. Any object can stand for a caller.
   #
   # Only background threads may use it. They hold back interrupts, so each place that they take is also given back.
-  class Line # :nodoc:
-    # For the line of a lock: when a node last refused a Waiters#try_once.
+  class AdmissionSemaphore # :nodoc:
+    # For the semaphore of a lock: when a node last refused a Waiters#try_once.
     attr_accessor :refused_at
 
     # The block says how many places there are at the moment.
@@ -29,7 +29,7 @@ module Lockstead
     # Takes +member+ out of the queue. Returns whether it was still there.
     def withdraw(member) = synchronize { !@queue.delete(member).nil? }
 
-    # Takes +member+ out of the line, wherever it is. If it has a place, the block runs before that place is passed on,
+    # Takes +member+ out, whether it is queued or has a place. The block runs before such a place is passed on,
     # under the mutex, and is told whether anybody is queued.
     def leave(member)
       synchronize do
@@ -64,5 +64,5 @@ module Lockstead
       @queue = {}.compare_by_identity
     end
   end
-  private_constant :Line
+  private_constant :AdmissionSemaphore
 end

@@ -3,7 +3,7 @@
 module Lockstead
   # The time in which the program was blocked: it was stopped, or its own work kept the GVL. That shows as a sleep that
   # takes too long. All times are in seconds.
-  class LagMeter # :nodoc:
+  class AdmissionStalls # :nodoc:
     # How often the meter checks that the program runs. A check may be late by as much without counting.
     TICK = 0.01
 
@@ -67,5 +67,5 @@ module Lockstead
       end
     end
   end
-  private_constant :LagMeter
+  private_constant :AdmissionStalls
 end

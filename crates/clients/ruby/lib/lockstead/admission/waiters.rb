@@ -15,41 +15,41 @@ module Lockstead
 
     def initialize
       @mutex = Mutex.new
-      @lines = {}
+      @semaphores = {}
       @passes_by_pid = {}
     end
 
-    # As the methods of Line, for the line of this +key+. +try_enter+ never queues.
-    def enter(key, member, &admit) = with_line(key) { |line| line.enter(member) { admit.call } }
-    def try_enter(key, member) = with_line(key) { |line| !line.full? && line.enter(member) }
-    def withdraw(key, member) = with_line(key) { |line| line.withdraw(member) }
+    # As the methods of AdmissionSemaphore, for the semaphore of this +key+. +try_enter+ never queues.
+    def enter(key, member, &admit) = with_semaphore(key) { |semaphore| semaphore.enter(member) { admit.call } }
+    def try_enter(key, member) = with_semaphore(key) { |semaphore| !semaphore.full? && semaphore.enter(member) }
+    def withdraw(key, member) = with_semaphore(key) { |semaphore| semaphore.withdraw(member) }
 
     # Runs an acquire that doesn't wait. Raises Full if a node refuses it, or has refused another +since+ then.
     # Otherwise the tries of a crowd would hold up the client's other acquires.
     def try_once(key, since)
-      refused_at = with_line(key, &:refused_at)
+      refused_at = with_semaphore(key, &:refused_at)
       raise Full if refused_at && refused_at > since
 
       yield
     rescue Held, Refused
-      with_line(key) { |line| line.refused_at = Lockstead.now }
+      with_semaphore(key) { |semaphore| semaphore.refused_at = Lockstead.now }
       raise Full
     end
 
     def leave(key, holds, member)
-      with_line(key) do |line|
+      with_semaphore(key) do |semaphore|
         passes.delete([key, holds]) if holds && passes[[key, holds]].equal?(member)
-        line.leave(member)
+        semaphore.leave(member)
       end
     end
 
     # The leader can't find a deadlock through a caller that it doesn't see. So for each list of +holds+, one member may
-    # pass a full line. Returns this member if it has left the queue for that.
+    # pass a full semaphore. Returns this member if it has left the queue for that.
     def pass(key, holds, member)
-      with_line(key) do |line|
+      with_semaphore(key) do |semaphore|
         next if passes.size >= PASSES_MAX || passes.key?([key, holds])
 
-        passes[[key, holds]] = member if line.withdraw(member)
+        passes[[key, holds]] = member if semaphore.withdraw(member)
       end
     end
 
@@ -58,11 +58,11 @@ module Lockstead
     # A forked child has none of its parent's callers.
     def passes = @passes_by_pid[Process.pid] ||= {}
 
-    def with_line(key)
+    def with_semaphore(key)
       @mutex.synchronize do
-        line = @lines[key] ||= Line.new { AT_NODES_MAX }
-        result = yield line
-        @lines.delete(key) if line.empty?
+        semaphore = @semaphores[key] ||= AdmissionSemaphore.new { AT_NODES_MAX }
+        result = yield semaphore
+        @semaphores.delete(key) if semaphore.empty?
         result
       end
     end

@@ -1,11 +1,13 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The clean-up for one request id, whose tries may get a lock that no caller knows of. A cancel ends them. But a
-  # grant with an owner stays: another program with that owner may have got it too, and count on it.
+  # The cancel of an acquire is sent here, and goes to the CleanupQueue if no node answers in time.
+  #
+  # The open copies of one request id may get a lock that no caller knows of. A cancel ends them. But a grant with an
+  # owner stays: another program with that owner may have got it too, and count on it.
   #
   # Only background threads may use it.
-  class Leftovers # :nodoc:
+  class CleanupCancel # :nodoc:
     # A cancel is awaited for so many seconds and four round trips, because the program may end next.
     WAIT_MIN = 0.5
 
@@ -18,7 +20,7 @@ module Lockstead
       @unsure = @has_place = false
     end
 
-    # Takes in what a Call that has ended leaves open.
+    # Takes in what a RetryLoop that has ended leaves open.
     def note(call)
       @unsure = true if call.unsure?
     end
@@ -49,17 +51,17 @@ module Lockstead
       nil
     end
 
-    # A program that is ending does no more chores, so the call goes on for as long as any other does then.
+    # The cleanup queue stops when the program ends. The cancel then goes on for as long as any other call does.
     def ask_until(limit, request)
-      bell = Bell.new
-      call = Call.new(@cluster, request, bell, give_up: Float::INFINITY, patience: wait / 2)
+      waker = Waker.new
+      call = RetryLoop.new(@cluster, request, waker, give_up: Float::INFINITY, hedge_delay: wait / 2)
       until (answer = call.advance) || (Lockstead.now >= limit && !Background.exiting?)
-        bell.wait_until(Background.exiting? ? call.wake_at : [call.wake_at, limit].min)
+        waker.wait_until(Background.exiting? ? call.wake_at : [call.wake_at, limit].min)
       end
       answer
     ensure
       call&.close
     end
   end
-  private_constant :Leftovers
+  private_constant :CleanupCancel
 end

@@ -2,18 +2,18 @@
 
 module Lockstead
   # The releases and cancels that no node has answered, and that no caller waits for. They are repeated in threads that
-  # the end of the program stops. A chore that is dropped leaves its lock to expire.
+  # the end of the program stops. If a task is dropped, its lock expires.
   #
   # Only background threads may use it.
-  class Chores # :nodoc:
+  class CleanupQueue # :nodoc:
     QUEUE_MAX = 10_000
     THREADS_MAX = 8
-    # For how many seconds a chore is tried before it makes room for the next one.
+    # For how many seconds a task is retried before it makes room for the next one.
     TURN = 30
     # In seconds. It is far above the usual TTL, because no lock expires during an outage.
     AGE_MAX = 3600
 
-    Chore = Struct.new(:request, :since)
+    CleanupTask = Struct.new(:request, :since)
 
     def initialize(cluster)
       @cluster = cluster
@@ -25,10 +25,10 @@ module Lockstead
 
     def add(request)
       @mutex.synchronize do
-        # A forked child does none of its parent's chores.
+        # A forked child runs none of its parent's tasks.
         @queue.clear if @pid != Process.pid
         @pid = Process.pid
-        @queue << Chore.new(request, Lockstead.now) if @queue.size < QUEUE_MAX
+        @queue << CleanupTask.new(request, Lockstead.now) if @queue.size < QUEUE_MAX
         @threads.select!(&:alive?)
         @threads.push(*Background.thread { Background.interruptible { work } }) if @threads.size < THREADS_MAX
       end
@@ -40,8 +40,8 @@ module Lockstead
     private
 
     def work
-      while (chore = take)
-        perform(chore)
+      while (task = take)
+        perform(task)
       end
     end
 
@@ -54,11 +54,11 @@ module Lockstead
       end
     end
 
-    def perform(chore)
-      @cluster.call(chore.request, give_up: Lockstead.now + TURN, persistent: true)
+    def perform(task)
+      @cluster.call(task.request, give_up: Lockstead.now + TURN, persistent: true)
     rescue Unavailable
-      @mutex.synchronize { @queue << chore }
+      @mutex.synchronize { @queue << task }
     end
   end
-  private_constant :Chores
+  private_constant :CleanupQueue
 end

@@ -95,7 +95,7 @@ module Lockstead
     end
 
     # After how many seconds without an answer another node is asked.
-    def patience = [@ttl / 8, 1].min
+    def hedge_delay = [@ttl / 8, 1].min
 
     # A lock that is lost stays lost: somebody may have been told.
     def prolong(answer)
@@ -246,7 +246,7 @@ module Lockstead
     end
 
     def mark_done(ttl_ms)
-      @cluster.call(Request.renew(name, token, ttl_ms:, done: true), give_up: @deadline, patience:, persistent: true)
+      @cluster.call(Request.renew(name, token, ttl_ms:, done: true), give_up: @deadline, hedge_delay:, persistent: true)
     end
 
     def lost_message

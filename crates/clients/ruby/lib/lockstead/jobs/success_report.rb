@@ -19,7 +19,7 @@ module Lockstead
 
     def release
       request = Request.release(@lease.name, @lease.token, result: 'done')
-      @cluster.call(request, give_up: @lease.deadline, patience: @lease.patience, persistent: true).value
+      @cluster.call(request, give_up: @lease.deadline, hedge_delay: @lease.hedge_delay, persistent: true).value
       nil
     rescue NotHolder => e
       ['not_holder', e.message]

@@ -50,10 +50,10 @@ module Lockstead
 
       # Returns what the block returns, or raises what it raises. If the caller is interrupted, the block goes on.
       def run(&)
-        errand = Errand.new(&)
-        started = start { errand.call unless errand.inherited? }
+        task = BackgroundTask.new(&)
+        started = start { task.call unless task.inherited? }
         nil until started.nil? || started.join(FORK_NAP)
-        errand.value
+        task.value
       end
 
       # Lets a caller's thread sleep until +condition+ is broadcast, for +seconds+ at most, unless the block says that

@@ -2,7 +2,7 @@
 
 module Lockstead
   # A block that one thread performs for another, and its result.
-  class Errand # :nodoc:
+  class BackgroundTask # :nodoc:
     def initialize(&block)
       @block = block
       @pid = Process.pid
@@ -32,5 +32,5 @@ module Lockstead
       raise error
     end
   end
-  private_constant :Errand
+  private_constant :BackgroundTask
 end

@@ -1,41 +1,41 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # A wake-up signal for one background thread. A ring is remembered until the next wait.
-  class Bell # :nodoc:
+  # A wake-up signal for one background thread. A signal is remembered until the next wait.
+  class Waker # :nodoc:
     # The longest sleep, in seconds: timers stand still while the machine is suspended.
     SLEEP_MAX = 1
 
     def initialize
       @mutex = Mutex.new
       @condition = ConditionVariable.new
-      @rung = false
+      @woken = false
       @cancelled = false
     end
 
-    def ring
+    def wake
       @mutex.synchronize do
-        @rung = true
+        @woken = true
         @condition.signal
       end
     end
 
-    # Sleeps until the bell rings or the clock shows +time+. It may return earlier.
+    # Sleeps until +wake+ is called, or the clock shows +time+. It may return earlier.
     def wait_until(time)
       @mutex.synchronize do
         left = time - Lockstead.now
-        @condition.wait(@mutex, [left, SLEEP_MAX].min) if left.positive? && !@rung
-        @rung = false
+        @condition.wait(@mutex, [left, SLEEP_MAX].min) if left.positive? && !@woken
+        @woken = false
       end
     end
 
     # Tells the thread that its caller no longer waits for it. Any thread may call this, also in a trap handler.
     def cancel
       @cancelled = true
-      Background.start { ring }
+      Background.start { wake }
     end
 
     def cancelled? = @cancelled
   end
-  private_constant :Bell
+  private_constant :Waker
 end

@@ -6,7 +6,7 @@ module Lockstead
     def code = body.dig(:error, :code)
 
     # The message of a refusal, fit for a log.
-    def message = Trouble.printable(body[:error][:message] || code, 1000)
+    def message = Failure.printable(body[:error][:message] || code, 1000)
 
     # The answer itself, or the error that it stands for.
     def value

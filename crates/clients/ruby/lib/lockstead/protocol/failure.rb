@@ -12,7 +12,7 @@ module Lockstead
   # +:misconfigured+:: the scheme is wrong, or the certificate is not trusted
   # +:old_key+:: the key of a watch was refused, and there is a newer one
   # +:failed+:: anything else
-  class Trouble < StandardError # :nodoc:
+  class Failure < StandardError # :nodoc:
     # Tokens, request ids and keys, which a proxy may repeat in its error page.
     SECRET = /\h{32,}|(?:lsk_|eyJ)[[:graph:]]{8,}/
 
@@ -23,20 +23,20 @@ module Lockstead
       text.size > length_max ? "#{text[0, length_max]}..." : text
     end
 
-    # One line for a hash of troubles by node.
-    def self.list(troubles) = troubles.map { |node, trouble| "#{node.url}: #{trouble.message}" }.join('; ')
+    # One line for a hash of failures by node.
+    def self.list(failures) = failures.map { |node, failure| "#{node.url}: #{failure.message}" }.join('; ')
 
     attr_reader :kind
     # The pause that an overloaded node asks for, in seconds; otherwise nil.
     attr_reader :retry_after
 
     def initialize(message, kind = :failed, retry_after: nil)
-      super(Trouble.printable(message, 300))
+      super(Failure.printable(message, 300))
       @kind = kind
       @retry_after = retry_after
     end
 
     def nothing_done? = %i[declined clock_ahead].include?(kind)
   end
-  private_constant :Trouble
+  private_constant :Failure
 end

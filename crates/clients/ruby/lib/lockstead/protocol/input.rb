@@ -12,7 +12,7 @@ module Lockstead
         seconds = to_seconds(value)
         return seconds if seconds && !seconds.nan?
 
-        raise ArgumentError, "#{option} must be a number of seconds, not #{Trouble.printable(value.inspect, 40)}"
+        raise ArgumentError, "#{option} must be a number of seconds, not #{Failure.printable(value.inspect, 40)}"
       end
 
       def seconds(option, value)

@@ -31,7 +31,7 @@ module Lockstead
     BROKEN = ->(body) { body in { fence: Integer, free_in_ms: Integer } }
 
     class << self
-      # +plan+ is a WaitPlan, and +holds+ comes from CallerHolds. The block gives the fields anew for each try.
+      # +plan+ is a PollPlan, and +holds+ comes from CallerHolds. The block gives the fields anew for each try.
       def acquire(plan, holds, &fields) = new(ACQUIRE, GRANTED, fields, plan, holds)
       def renew(name, token, **terms) = new('/v1/locks/renew', RENEWED, { name:, token:, **terms }.compact)
       def release(name, token, **more) = new('/v1/locks/release', NAMED, { name:, token:, **more }.compact)

@@ -17,12 +17,12 @@ module Lockstead
       @leader = header(http, 'lockstead-leader')
     end
 
-    # The JSON of the response, if it is a node's decision. A success must have this +shape+. Raises Trouble otherwise.
+    # The JSON of the response, if it is a node's decision. A success must have this +shape+. Raises Failure otherwise.
     def decision(shape) = judge(@status, parse, shape)
 
     # As +decision+, for one of the answers in the response to a batch.
     def decision_of_part(part, shape)
-      raise Trouble, 'an answer is malformed' unless part in { status: Integer, body: Hash }
+      raise Failure, 'an answer is malformed' unless part in { status: Integer, body: Hash }
 
       judge(part[:status], part[:body], shape)
     end
@@ -39,7 +39,7 @@ module Lockstead
 
       error = body[:error] if body in { error: { code: String } }
       return body if error && refusal?(status, error)
-      raise trouble_of_node(error) if error && cluster_id
+      raise failure_of_node(error) if error && cluster_id
 
       raise foreign(status, error)
     end
@@ -63,9 +63,9 @@ module Lockstead
       cluster_id || (OWN_CODES.include?(error[:code]) && error[:message].is_a?(String))
     end
 
-    def trouble_of_node(error)
+    def failure_of_node(error)
       retry_after = error[:retry_after_ms] / 1000.0 if error in { code: 'overloaded', retry_after_ms: Integer }
-      Trouble.new(error[:message] || error[:code], kind_for(error[:code]), retry_after:)
+      Failure.new(error[:message] || error[:code], kind_for(error[:code]), retry_after:)
     end
 
     def kind_for(code)
@@ -77,8 +77,8 @@ module Lockstead
     # A proxy may be busy, or lack its nodes for a while. That does not show that the address is wrong.
     def foreign(status, error)
       passing = status >= 500 || [408, 429].include?(status)
-      words = Trouble.printable(error&.fetch(:message, nil) || @text.b[0, 1000].split.join(' '), 100)
-      Trouble.new("HTTP #{status}, but not the answer of a Lockstead node#{" (#{words})" unless words.empty?}",
+      words = Failure.printable(error&.fetch(:message, nil) || @text.b[0, 1000].split.join(' '), 100)
+      Failure.new("HTTP #{status}, but not the answer of a Lockstead node#{" (#{words})" unless words.empty?}",
                   passing ? :failed : :stranger)
     end
   end

@@ -26,7 +26,7 @@ module Lockstead
     def held_by?(task) = @leases.any? { |lease| lease.task == task && lease.held? }
 
     # Whether this acquire may be answered with the token.
-    def answers?(acquisition) = terms.same_hold?(acquisition.terms) && !cluster.other?(acquisition.cluster)
+    def answers?(acquire) = terms.same_hold?(acquire.terms) && !cluster.other?(acquire.cluster)
 
     def keep_until(time) = @kept_until = [@kept_until, time].max
 

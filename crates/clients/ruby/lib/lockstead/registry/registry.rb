@@ -11,12 +11,12 @@ module Lockstead
   #
   # Only background threads may use it. They hold back interrupts, so each entry that they make is also removed.
   module Registry # :nodoc:
-    # A release in flight, and the bells of the acquires that wait for it. The +terms+ of a bare token may be nil.
-    Release = Struct.new(:cluster, :name, :terms, :bells) do
-      def affects?(acquisition)
-        return false if cluster.other?(acquisition.cluster)
+    # A release in flight, and the wakers of the acquires that wait for it. The +terms+ of a bare token may be nil.
+    Release = Struct.new(:cluster, :name, :terms, :wakers) do
+      def affects?(acquire)
+        return false if cluster.other?(acquire.cluster)
 
-        terms ? terms.same_hold?(acquisition.terms) : acquisition.terms.names.include?(name)
+        terms ? terms.same_hold?(acquire.terms) : acquire.terms.names.include?(name)
       end
     end
 
@@ -25,56 +25,56 @@ module Lockstead
 
     class << self
       # Notes an acquire for a lease. +end_acquire+ must follow.
-      def begin_acquire(acquisition)
-        return unless acquisition.terms.owner
+      def begin_acquire(acquire)
+        return unless acquire.terms.owner
 
         synchronize do
-          @acquires[acquisition] = true
-          @freed[acquisition] = []
+          @acquires[acquire] = true
+          @freed[acquire] = []
         end
       end
 
       # +lease+ is the result of the acquire, or nil. It is lost at once if its bare token was released meanwhile.
-      def end_acquire(acquisition, lease)
+      def end_acquire(acquire, lease)
         change do
-          @acquires.delete(acquisition)
-          if @freed.delete(acquisition)&.include?(lease&.token)
+          @acquires.delete(acquire)
+          if @freed.delete(acquire)&.include?(lease&.token)
             lease.lose('not_holder')
           elsif lease
             (hold_of(lease) || add(Hold.new(lease))).join(lease)
           end
-          holds_for(acquisition)
+          holds_for(acquire)
         end
       end
 
       # Yields to acquire a bare token. No release is put off for that, so one may cross the grant: see +accept+.
-      def acquire_token(acquisition)
-        synchronize { @freed[acquisition] = [] } if acquisition.terms.owner
+      def acquire_token(acquire)
+        synchronize { @freed[acquire] = [] } if acquire.terms.owner
         yield
       ensure
-        synchronize { @freed.delete(acquisition) } if acquisition.terms.owner
+        synchronize { @freed.delete(acquire) } if acquire.terms.owner
       end
 
       # Whether an acquire with an owner may use this token: no release of it has begun since the acquire last asked.
       # A caller that gets the bare token also drops a release that was put off, which would end its use.
-      def accept(acquisition, token)
+      def accept(acquire, token)
         synchronize do
-          next false if @freed.fetch(acquisition, []).slice!(0..).include?(token)
+          next false if @freed.fetch(acquire, []).slice!(0..).include?(token)
 
-          holds_for(acquisition).each { _1.join_bare if _1.token == token } unless @acquires.key?(acquisition)
+          holds_for(acquire).each { _1.join_bare if _1.token == token } unless @acquires.key?(acquire)
           true
         end
       end
 
-      # Whether a release is in flight that may free the token which this acquire would get. Its end rings the bell.
-      def releasing?(acquisition, bell)
+      # Whether a release is in flight that may free the token which this acquire would get. Its end wakes the caller.
+      def releasing?(acquire, waker)
         synchronize do
-          @releases.each_key.select { |release| release.affects?(acquisition) }.each { _1.bells |= [bell] }.any?
+          @releases.each_key.select { |release| release.affects?(acquire) }.each { _1.wakers |= [waker] }.any?
         end
       end
 
       # Whether a lease holds the very lock that this acquire asks for.
-      def nested?(acquisition) = synchronize { holds_for(acquisition).any?(&:held?) }
+      def nested?(acquire) = synchronize { holds_for(acquire).any?(&:held?) }
 
       # The holds of this lock that a task has taken, and still holds.
       def held_by(task, cluster, name)
@@ -145,7 +145,7 @@ module Lockstead
 
       def holds(name) = @holds.fetch(name) { [] }
       def hold_of(lease) = holds(lease.terms.name).find { |hold| hold.token == lease.token }
-      def holds_for(acquisition) = holds(acquisition.terms.name).select { |hold| hold.answers?(acquisition) }
+      def holds_for(acquire) = holds(acquire.terms.name).select { |hold| hold.answers?(acquire) }
 
       def add(hold)
         hold.terms.names.each { |name| (@holds[name] ||= []) << hold }
@@ -172,7 +172,7 @@ module Lockstead
 
       # Removes a hold that nobody needs any more. Returns its Release, if one is to be sent.
       def settle(hold)
-        return if hold.held? || @acquires.any? { |acquisition, _| hold.answers?(acquisition) }
+        return if hold.held? || @acquires.any? { |acquire, _| hold.answers?(acquire) }
 
         remove(hold)
         return unless hold.release_due?
@@ -182,10 +182,10 @@ module Lockstead
 
       def begin_release(release, token)
         @releases[release] = true
-        @freed.each { |acquisition, freed_tokens| freed_tokens << token if release.affects?(acquisition) }
+        @freed.each { |acquire, freed_tokens| freed_tokens << token if release.affects?(acquire) }
       end
 
-      def end_release(release) = synchronize { @releases.delete(release) && release.bells.each(&:ring) }
+      def end_release(release) = synchronize { @releases.delete(release) && release.wakers.each(&:wake) }
     end
   end
   private_constant :Registry

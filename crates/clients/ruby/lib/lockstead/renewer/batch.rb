@@ -24,13 +24,13 @@ module Lockstead
 
     attr_reader :node
 
-    def initialize(cluster, node, leases, bell, workers)
+    def initialize(cluster, node, leases, waker, workers)
       @cluster = cluster
       @node = node
       @leases = leases
-      @bell = bell
+      @waker = waker
       @workers = workers
-      @patience = leases.map(&:patience).min
+      @hedge_delay = leases.map(&:hedge_delay).min
       start(leases, fresh: false)
     end
 
@@ -40,12 +40,12 @@ module Lockstead
       return take(@try.outcome) if @try.outcome
 
       close if now >= @try.started + Request::GRACE || @leases.none?(&:held?)
-      note_silence(now) if !@slow_since && now >= @try.started + @patience
+      note_silence(now) if !@slow_since && now >= @try.started + @hedge_delay
       over? || @slow_since ? hand_back : {}
     end
 
-    # When +advance+ has something to do, unless the bell rings before.
-    def wake_at = @try.started + (@slow_since ? Request::GRACE : @patience)
+    # When +advance+ has something to do, unless the waker is woken earlier.
+    def wake_at = @try.started + (@slow_since ? Request::GRACE : @hedge_delay)
 
     def slow? = !@slow_since.nil?
 
@@ -71,11 +71,11 @@ module Lockstead
       # The leases that still want an answer, and the place of each in the request.
       @waiting = leases.each_with_index.to_h
       request = Request.batch(leases.map { |lease| { renew: lease.renewal } })
-      @try = Try.new(@cluster, @node, request, @bell, fresh:, workers: @workers)
+      @try = Try.new(@cluster, @node, request, @waker, fresh:, workers: @workers)
     end
 
     def take(outcome)
-      return send_again if outcome.is_a?(Trouble) && outcome.kind == :stale && !@slow_since
+      return send_again if outcome.is_a?(Failure) && outcome.kind == :stale && !@slow_since
 
       @over = true
       @node.resume_batches if slow?
@@ -84,7 +84,7 @@ module Lockstead
       @failed = true
       @node.pause_batches unless node_down?(outcome)
       # A proxy may refuse only batches. If the refusal has another reason, the single calls meet it too.
-      note(outcome.is_a?(Trouble) ? outcome.message : outcome.code) unless @try.response&.client_error?
+      note(outcome.is_a?(Failure) ? outcome.message : outcome.code) unless @try.response&.client_error?
       hand_back
     end
 
@@ -92,7 +92,7 @@ module Lockstead
     def node_down?(outcome)
       return @try.response.node_unavailable? if @try.response
 
-      outcome.is_a?(Trouble) && %i[disconnected stale].include?(outcome.kind)
+      outcome.is_a?(Failure) && %i[disconnected stale].include?(outcome.kind)
     end
 
     # The connection was closed while it was idle.
@@ -113,7 +113,7 @@ module Lockstead
       shape = ->(body) { Request::RENEWED.call(body) && body[:name] == lease.name }
       answer = Answer.new(@try.response.decision_of_part(part, shape), @try.sent)
       answer if answer.code.nil? || answer.code == 'not_holder'
-    rescue Trouble => e
+    rescue Failure => e
       note(e.message)
       nil
     end
@@ -130,7 +130,7 @@ module Lockstead
       @slow_since = now
       @node.pause_batches
       @node.pool.close_older_than(@try.started)
-      note("no answer within #{@patience.round(3)} s")
+      note("no answer within #{@hedge_delay.round(3)} s")
     end
 
     # The next try asks a node that has failed last.

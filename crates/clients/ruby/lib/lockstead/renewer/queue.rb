@@ -2,7 +2,7 @@
 
 module Lockstead
   # The leases that wait for their next renewal, ordered by due time. The renewer's mutex guards it.
-  class RenewalQueue # :nodoc:
+  class RenewerQueue # :nodoc:
     # A lease may join a batch from +joins_at+ on.
     Entry = Struct.new(:due, :lease, :joins_at)
 
@@ -59,5 +59,5 @@ module Lockstead
 
     def insert(entry) = @entries.insert(@entries.bsearch_index { _1.due > entry.due } || @entries.size, entry)
   end
-  private_constant :RenewalQueue
+  private_constant :RenewerQueue
 end

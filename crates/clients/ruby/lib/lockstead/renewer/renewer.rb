@@ -1,8 +1,10 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The renewals of all locks of a client. One thread takes them from a queue that is ordered by due time, and drives
-  # their calls. Renewals that are due together share a Batch. The thread ends when no lock is held.
+  # The renewals of all locks of a client. A failed renewal is retried here, with a RetryLoop.
+  #
+  # One thread takes the renewals from a queue that is ordered by due time, and drives their calls. Renewals that are
+  # due together share a Batch. The thread ends when no lock is held.
   #
   # Each open try has a thread, which is reused for later tries. RENEWALS_MAX and a call's own limit bound them.
   #
@@ -37,7 +39,7 @@ module Lockstead
 
         @leases[lease] = true
         @queue.add(lease)
-        @bell.ring if @queue.next_due == lease.due
+        @waker.wake if @queue.next_due == lease.due
       end
     end
 
@@ -45,7 +47,7 @@ module Lockstead
     def remove(lease)
       @mutex.synchronize do
         @leases.delete(lease)
-        @bell.ring if !@queue.delete(lease) || @queue.empty?
+        @waker.wake if !@queue.delete(lease) || @queue.empty?
       end
     end
 
@@ -55,10 +57,10 @@ module Lockstead
     def reset
       @pid = Process.pid
       @leases = {}.compare_by_identity
-      @queue = RenewalQueue.new
+      @queue = RenewerQueue.new
       @calls = {}
       @batches = []
-      @bell = Bell.new
+      @waker = Waker.new
       @thread = nil
     end
 
@@ -84,7 +86,7 @@ module Lockstead
       @calls.shift.last.close until @calls.empty?
       @batches.shift.close until @batches.empty?
       @mutex.synchronize do
-        @queue = RenewalQueue.new
+        @queue = RenewerQueue.new
         @leases.each_key { |lease| @queue.add(lease) }
       end
       warn_of(failure.message)
@@ -101,7 +103,7 @@ module Lockstead
         wake_at = next_turn
         break unless wake_at
 
-        @bell.wait_until(wake_at)
+        @waker.wait_until(wake_at)
       end
     end
 
@@ -115,7 +117,7 @@ module Lockstead
         leases = @mutex.synchronize { (node && @queue.shift_batch(now)) || [@queue.shift] if @queue.due?(now) }
         break unless leases
 
-        leases.one? ? start(leases.first, workers) : @batches << Batch.new(@cluster, node, leases, @bell, workers)
+        leases.one? ? start(leases.first, workers) : @batches << Batch.new(@cluster, node, leases, @waker, workers)
       end
     end
 
@@ -141,10 +143,10 @@ module Lockstead
     end
 
     def start(lease, workers)
-      patience = lease.patience
-      call = Call.new(@cluster, lease.renew_request, @bell,
-                      give_up: Float::INFINITY, patience:, pause: patience / 4.0, persistent: true, workers:,
-                      brisk: @cluster.endpoints.one?)
+      hedge_delay = lease.hedge_delay
+      call = RetryLoop.new(@cluster, lease.renew_request, @waker,
+                           give_up: Float::INFINITY, hedge_delay:, pause: hedge_delay / 4.0, persistent: true, workers:,
+                           hedges_eagerly: @cluster.endpoints.one?)
       @calls[lease] = call
       advance(lease, call)
     end
@@ -193,7 +195,7 @@ module Lockstead
     def retry_later(lease, trouble)
       lease.trouble = trouble
       warn_of(trouble)
-      requeue(lease) { @queue.add_alone(lease, [Lockstead.now + lease.patience, lease.deadline].min) }
+      requeue(lease) { @queue.add_alone(lease, [Lockstead.now + lease.hedge_delay, lease.deadline].min) }
     end
 
     # Ends the lease's call. If the lease is still held, it waits for its next renewal, or the block queues it.

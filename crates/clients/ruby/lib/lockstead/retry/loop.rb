@@ -1,31 +1,32 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The tries of one request, until a node decides.
+  # The retry loop of one request, which sends tries until a node decides. Acquires, renewals, releases and cancels all
+  # use it.
   #
-  # A try that fails is followed by one at the next node, with a pause after each round. A try that is slow stays open
-  # while the next one starts, and the first answer wins. A try that waits for a lock is the only one.
+  # A try that fails is followed by one at the next node, with a pause after each round. A try that is slow is hedged:
+  # it stays open while the next one starts, and the first answer wins. A try that waits for a lock is never hedged.
   #
-  # One background thread drives a call: +run+ does that to the end, and +advance+ does what is due without blocking.
-  class Call # :nodoc:
-    # How many more tries a brisk call may have open. Its pace halves after them, so that a late answer finds its try.
-    BRISK_TRIES = 4
+  # One background thread drives the loop: +run+ does that to the end, and +advance+ does what is due without blocking.
+  class RetryLoop # :nodoc:
+    # How many more tries eager hedging may keep open. Its pace then halves, so that a late answer finds its try.
+    EAGER_TRIES = 4
     KEY_REFUSED = %w[unauthenticated forbidden].freeze
 
-    # No try begins after +give_up+, except the first. After +patience+ seconds without an answer the next node is
+    # No try begins after +give_up+, except the first. After +hedge_delay+ seconds without an answer the next node is
     # asked. +pause+ is the first pause between rounds. A +persistent+ call goes on even if every address is wrong.
     # The tries run on +workers+, or each in a new thread. +on_trouble+ gets +trouble+ after each try that fails or is
-    # slow. A +brisk+ call sends more copies to the only endpoint, where any of them may lead to a dead host.
-    def initialize(cluster, request, bell, give_up: Lockstead.now + cluster.timeout, patience: 1, pause: 0.05,
-                   persistent: false, brisk: false, workers: nil, on_trouble: nil)
+    # slow. With +hedges_eagerly+, the only endpoint gets more copies, because any of them may lead to a dead host.
+    def initialize(cluster, request, waker, give_up: Lockstead.now + cluster.timeout, hedge_delay: 1,
+                   pause: 0.05, persistent: false, hedges_eagerly: false, workers: nil, on_trouble: nil)
       @cluster = cluster
       @request = request
-      @bell = bell
+      @waker = waker
       @give_up = give_up
-      @patience = patience
-      @pause = [pause, patience].min
+      @hedge_delay = hedge_delay
+      @pause = [pause, hedge_delay].min
       @persistent = persistent
-      @brisk = brisk
+      @hedges_eagerly = hedges_eagerly
       @workers = workers
       @on_trouble = on_trouble
       @started = @next_at = Lockstead.now
@@ -33,19 +34,19 @@ module Lockstead
       @ended = []
       @slow = []
       @asked = []
-      @troubles = {}
+      @failures = {}
       @rests_until = {}
       @refused_keys = []
       @wait_factors = Hash.new(1)
     end
 
-    # Returns the Answer, or raises Unavailable. Returns nil if the bell is cancelled before there is an answer.
+    # Returns the Answer, or raises Unavailable. Returns nil if the waker is cancelled before there is an answer.
     def run
-      until @bell.cancelled?
+      until @waker.cancelled?
         answer = advance
         return answer if answer
 
-        @bell.wait_until(wake_at)
+        @waker.wait_until(wake_at)
       end
       pass_over_silent_nodes
       hear_out
@@ -60,29 +61,29 @@ module Lockstead
 
       now = Lockstead.now
       @give_up = [@give_up, now + Background::EXIT_MAX].min if Background.exiting?
-      @watch ? check_wait(now) : note_slow_tries(now)
-      raise failure if over?(now)
+      @poll ? check_wait(now) : note_slow_tries(now)
+      raise final_error if over?(now)
 
       start_next(now) if may_start?(now)
       nil
     end
 
-    # When +advance+ has something to do, unless the bell rings before.
+    # When +advance+ has something to do, unless the waker is woken earlier.
     def wake_at
-      return @watch.overdue_at if @watch
+      return @poll.overdue_at if @poll
 
       now = Lockstead.now
       return last_answer_due if now >= @give_up
 
       next_slow = @tries.find { |try| !@slow.include?(try) }
-      [@crowded ? now + @pause : @next_at, @give_up, next_slow ? next_slow.started + @patience : @give_up].min
+      [@crowded ? now + @pause : @next_at, @give_up, next_slow ? next_slow.started + @hedge_delay : @give_up].min
     end
 
     # Whether the only try is open and not yet slow, so that +advance+ has nothing to do.
-    def quiet?(now) = @tries.size == 1 && @latest.outcome.nil? && !@watch && !@hint_wanted && now < @next_at
+    def quiet?(now) = @tries.size == 1 && @latest.outcome.nil? && !@poll && !@hint_wanted && now < @next_at
 
     def close
-      @watch = nil
+      @poll = nil
       @tries.each(&:close)
       @ended.concat(@tries)
       @tries = []
@@ -94,30 +95,30 @@ module Lockstead
     end
 
     # Whether every endpoint has failed or is slow.
-    def failing? = @cluster.endpoints.all? { |node| @troubles.key?(node) }
+    def failing? = @cluster.endpoints.all? { |node| @failures.key?(node) }
 
     # After +close+: whether a try other than the answered one may have taken effect.
     def unsure? = @unsure || @ended.any?(&:may_have_taken_effect?)
 
     # What went wrong at each endpoint; nil if nothing did.
-    def trouble = (Trouble.list(@troubles) if @troubles.any?)
+    def trouble = (Failure.list(@failures) if @failures.any?)
 
     private
 
-    def failure
-      return Refused.new(@troubles.values.first.message, code: 'clock_ahead') if clock_ahead?
+    def final_error
+      return Refused.new(@failures.values.first.message, code: 'clock_ahead') if clock_ahead?
 
       Unavailable.new("no node could serve the request: #{trouble || 'no answer'}")
     end
 
-    def clock_ahead? = failing? && @troubles.each_value.all? { |trouble| trouble.kind == :clock_ahead }
+    def clock_ahead? = failing? && @failures.each_value.all? { |failure| failure.kind == :clock_ahead }
 
     def collect
       while (try = @tries.find(&:outcome))
         forget(try)
         @cluster.end_borrowing if @request.plan&.borrowing
         outcome = try.outcome
-        next failed(try, outcome) if outcome.is_a?(Trouble)
+        next failed(try, outcome) if outcome.is_a?(Failure)
         next ask_again(try.node) if another_key?(try)
 
         try.node.answered unless outcome.code == 'wrong_cluster'
@@ -138,9 +139,9 @@ module Lockstead
 
     # A request that is on its way can't be withdrawn, so its answer is the surest way to learn what it did.
     def hear_out
-      limit = Lockstead.now + @patience
-      until (answer = collect) || @watch || @tries.none?(&:sent) || Lockstead.now >= limit
-        @bell.wait_until(limit)
+      limit = Lockstead.now + @hedge_delay
+      until (answer = collect) || @poll || @tries.none?(&:sent) || Lockstead.now >= limit
+        @waker.wait_until(limit)
       end
       answer
     end
@@ -152,7 +153,7 @@ module Lockstead
     def forget(try)
       @tries.delete(try)
       @slow.delete(try)
-      @watch = nil if @watch&.try == try
+      @poll = nil if @poll&.try == try
     end
 
     def abandon(try)
@@ -161,14 +162,14 @@ module Lockstead
       @ended << try if try.may_have_taken_effect?
     end
 
-    def failed(try, trouble)
+    def failed(try, failure)
       @unsure ||= try.may_have_taken_effect?
-      if trouble.kind == :stale
+      if failure.kind == :stale
         try.node.close_idle
         ask_again(try.node)
       else
-        note(try.node, trouble)
-        rest(try.node, trouble.retry_after) if trouble.retry_after && @request.acquire?
+        note(try.node, failure)
+        rest(try.node, failure.retry_after) if failure.retry_after && @request.acquire?
         @next_at = Lockstead.now if try == @latest
       end
     end
@@ -181,53 +182,53 @@ module Lockstead
       @next_at = Lockstead.now
     end
 
-    def note(node, trouble)
-      if trouble.kind == :local
+    def note(node, failure)
+      if failure.kind == :local
         @starved_at ||= Lockstead.now
       else
         @starved_at = nil
         node.failed
       end
-      @troubles[node] = trouble if @cluster.given?(node)
-      @on_trouble&.call(self.trouble)
-      @cluster.log.debug("#{@request} at #{node.url}: #{trouble.message}")
+      @failures[node] = failure if @cluster.given?(node)
+      @on_trouble&.call(trouble)
+      @cluster.log.debug("#{@request} at #{node.url}: #{failure.message}")
     end
 
     # The idle connections of a silent node may be dead too, as after a firewall forgot them.
-    def note_silence(try, trouble)
+    def note_silence(try, failure)
       try.node.pool.close_older_than(try.started)
-      note(try.node, trouble)
+      note(try.node, failure)
     end
 
     def note_slow_tries(now)
       @tries.each do |try|
-        next if now - try.started < @patience || @slow.include?(try)
+        next if now - try.started < @hedge_delay || @slow.include?(try)
 
         @slow << try
-        note_silence(try, Trouble.new("no answer within #{@patience.round(3)} s")) unless misconfigured?(try.node)
+        note_silence(try, Failure.new("no answer within #{@hedge_delay.round(3)} s")) unless misconfigured?(try.node)
       end
     end
 
-    def misconfigured?(node) = @troubles[node]&.kind == :misconfigured
+    def misconfigured?(node) = @failures[node]&.kind == :misconfigured
 
     def check_wait(now)
-      try = @watch.try
-      trouble = @watch.check(now)
-      return unless trouble
+      try = @poll.try
+      failure = @poll.check(now)
+      return unless failure
 
       try.close
-      return if try.outcome.is_a?(Answer) # It came at the last moment, and has rung the bell.
+      return if try.outcome.is_a?(Answer) # It came at the last moment, and has woken this thread.
 
       abandon(try)
       # Behind one address, any idle connection may lead to the same dead host.
       try.node.close_idle
-      note(try.node, trouble)
+      note(try.node, failure)
       @wait_factors[try.node] = [@wait_factors[try.node] * 2, Request::GRACE].min
       @next_at = now
     end
 
     def over?(now)
-      return false if @watch || @latest.nil? || @again || @tries.any?(&:outcome)
+      return false if @poll || @latest.nil? || @again || @tries.any?(&:outcome)
 
       now >= @give_up ? now >= last_answer_due : !@persistent && hopeless?(now)
     end
@@ -238,14 +239,14 @@ module Lockstead
     def hopeless?(now)
       return false unless failing?
 
-      kinds = @troubles.values.map(&:kind)
+      kinds = @failures.values.map(&:kind)
       return true if kinds.all?(:misconfigured) || clock_ahead?
 
       @cluster.id.nil? && (kinds - %i[stranger misconfigured]).empty? && now - @started >= @cluster.timeout
     end
 
     def may_start?(now)
-      return false if @watch
+      return false if @poll
       return true if @latest.nil? || @again
 
       hint = @cluster.proven_hint if @hint_wanted
@@ -262,7 +263,9 @@ module Lockstead
       start(node, now) unless @crowded
     end
 
-    def room?(now) = @tries.size < @cluster.endpoints.size + 2 + (@brisk ? BRISK_TRIES : 0) || close_overdue_try(now)
+    def room?(now)
+      @tries.size < @cluster.endpoints.size + 2 + (@hedges_eagerly ? EAGER_TRIES : 0) || close_overdue_try(now)
+    end
 
     # Closes the oldest try if its answer is overdue. Returns whether it did.
     def close_overdue_try(now)
@@ -287,9 +290,9 @@ module Lockstead
 
     # The time before another try at the same node doubles with each of the +others+ that are open there.
     def delay(others)
-      return @patience * (others > BRISK_TRIES ? 2 : 1) if @brisk
+      return @hedge_delay * (others > EAGER_TRIES ? 2 : 1) if @hedges_eagerly
 
-      [@patience * (2**others), Request::GRACE].min
+      [@hedge_delay * (2**others), Request::GRACE].min
     end
 
     # Returns the first node of the new round, or nil if the round begins with a pause.
@@ -300,14 +303,14 @@ module Lockstead
       return node if node
 
       @next_at = [now + (@pause * rand(0.5..1.0)), *@rests_until.values.select { _1 > now }].min
-      @pause = [@pause * 2, @patience].min
+      @pause = [@pause * 2, @hedge_delay].min
       @paused = true
       @crowded = false
       nil
     end
 
     def want_hint
-      @cluster.check_hint(@bell)
+      @cluster.check_hint(@waker)
       @hint_wanted = @cluster.proven_hint.nil?
     end
 
@@ -322,12 +325,12 @@ module Lockstead
       want_hint if @persistent && @latest.nil? && node.avoided?
       @request.plan&.borrowing = @starved_at && @cluster.borrow?(@starved_at)
       fresh = @tries.any? { |try| try.node == node } && !trusts_idle?(node)
-      @latest = Try.new(@cluster, node, @request, @bell, fresh:, workers: @workers)
+      @latest = Try.new(@cluster, node, @request, @waker, fresh:, workers: @workers)
       @tries << @latest
       @asked << node
-      @next_at = now + @patience
-      @watch = WaitWatch.new(@latest, @wait_factors[node], @give_up) if @latest.wait.positive?
+      @next_at = now + @hedge_delay
+      @poll = PollTimeout.new(@latest, @wait_factors[node], @give_up) if @latest.wait.positive?
     end
   end
-  private_constant :Call
+  private_constant :RetryLoop
 end

@@ -28,7 +28,7 @@ module Lockstead
     end
 
     # Asks until a node decides, and returns the Answer. Only for background threads.
-    def call(request, bell = Bell.new, **terms) = Call.new(self, request, bell, **terms).run
+    def call(request, waker = Waker.new, **terms) = RetryLoop.new(self, request, waker, **terms).run
 
     # As +call+, for a release. It queues while many of those are under way, and that time counts towards the timeout.
     # It is repeated with the number that +other_use+ names. So the Registry must know of it, or it could end a new use.
@@ -106,8 +106,8 @@ module Lockstead
 
     def proven_hint = @hint&.then { |hint| hint if hint.proven? }
 
-    # Asks the hint for its cluster id, and rings the bell afterwards. No call waits for that.
-    def check_hint(bell)
+    # Asks the hint for its cluster id, and wakes the caller afterwards. No call waits for that.
+    def check_hint(waker)
       @mutex.synchronize do
         next if @hint.nil? || @hint.proven?
 
@@ -116,7 +116,7 @@ module Lockstead
 
         @hint_check&.close
         # Without a thread the check would hold up the call.
-        @hint_check = Try.new(self, @hint, nil, bell, fresh: true, limit: Request::GRACE) unless Background.exiting?
+        @hint_check = Try.new(self, @hint, nil, waker, fresh: true, limit: Request::GRACE) unless Background.exiting?
       end
     end
 

@@ -1,9 +1,9 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The watch over a try that waits for a lock. A node that hangs keeps its connections open, so a poll is given up if
+  # The timeout of a try that waits for a lock. A node that hangs keeps its connections open, so a poll is given up if
   # its answer is late.
-  class WaitWatch # :nodoc:
+  class PollTimeout # :nodoc:
     # For how many seconds a try may connect before it begins to be late.
     CONNECT_MAX = 1
 
@@ -17,9 +17,9 @@ module Lockstead
       @give_up = give_up
     end
 
-    # Returns a Trouble if the try is to be given up, and nil otherwise.
+    # Returns a Failure if the try is to be given up, and nil otherwise.
     def check(now)
-      Trouble.new(try.sent ? 'no answer at the end of the wait' : 'no connection') if now >= overdue_at
+      Failure.new(try.sent ? 'no answer at the end of the wait' : 'no connection') if now >= overdue_at
     end
 
     # A try that no other could follow is heard out. A known node that takes no connection is left without sitting
@@ -35,5 +35,5 @@ module Lockstead
 
     def allowed = [[3 * try.node.round_trip.to_f, 1].max * @factor, Request::GRACE].min
   end
-  private_constant :WaitWatch
+  private_constant :PollTimeout
 end

@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # One request to one node, in the thread of a Worker. It rings a bell when it has an outcome.
+  # One request to one node, in the thread of a Worker. It wakes its owner when it has an outcome.
   class Try # :nodoc:
     # The limit for each step of a try that has no thread, in seconds: nobody could close it.
     INLINE_STEP_MAX = 2
@@ -10,18 +10,18 @@ module Lockstead
     # Compression is off, so that the limit on a response's size holds.
     HEADERS = { 'content-type' => 'application/json', 'accept-encoding' => 'identity' }.freeze
 
-    # +sent+ is when the request left, or nil. +outcome+ is an Answer or a Trouble, or nil while the try is open.
+    # +sent+ is when the request left, or nil. +outcome+ is an Answer or a Failure, or nil while the try is open.
     attr_reader :node, :started, :sent, :outcome, :wait
     # The Response to the request, if a whole one has come.
     attr_reader :response
 
     # Without a +request+ it only asks for /livez. With +fresh+ it uses a new connection. +limit+ is for each step, in
     # seconds. Without +workers+ it gets a worker of its own.
-    def initialize(cluster, node, request, bell, fresh: false, limit: nil, workers: nil)
+    def initialize(cluster, node, request, waker, fresh: false, limit: nil, workers: nil)
       @cluster = cluster
       @node = node
       @request = request
-      @bell = bell
+      @waker = waker
       @fresh = fresh
       @started = Lockstead.now
       @wait = request ? request.wait : 0
@@ -39,7 +39,7 @@ module Lockstead
     # Whether the head of any HTTP response has come.
     def heard? = @heard
 
-    def may_have_taken_effect? = !sent.nil? && !(outcome.is_a?(Trouble) && outcome.nothing_done?)
+    def may_have_taken_effect? = !sent.nil? && !(outcome.is_a?(Failure) && outcome.nothing_done?)
 
     def open? = outcome.nil? && @worker&.alive?
 
@@ -57,11 +57,11 @@ module Lockstead
       @reused = !@connection.idle_since.nil?
       outcome = yield
     rescue StandardError, NoMemoryError => e
-      outcome = e.is_a?(Trouble) ? e : Trouble.new(e.message)
+      outcome = e.is_a?(Failure) ? e : Failure.new(e.message)
     ensure
       outcome && @whole ? pool.put(@connection) : @connection&.close
-      @outcome = outcome || Trouble.new('the program is ending')
-      @bell.ring
+      @outcome = outcome || Failure.new('the program is ending')
+      @waker.wake
     end
 
     # The first try asks for the id of the cluster before, so that no other cluster can ever grant a lock.
@@ -74,7 +74,7 @@ module Lockstead
       @key = -> { key }
       response = @cluster.ours?(@probed) ? send_request(key) : @probed
       Answer.new(@cluster.ours?(response) ? response.decision(@request.shape) : wrong_cluster, sent)
-    rescue Trouble, Background::Closed
+    rescue Failure, Background::Closed
       raise
     rescue StandardError => e
       raise diagnose(e)
@@ -118,7 +118,7 @@ module Lockstead
     end
 
     def wrong_cluster
-      raise Trouble, 'it belongs to another cluster' unless @cluster.given?(node)
+      raise Failure, 'it belongs to another cluster' unless @cluster.given?(node)
 
       message = "#{node.url} belongs to another cluster than the nodes before it: check the endpoints. If the " \
                 'cluster was restored from a backup, make a new client.'
@@ -126,11 +126,11 @@ module Lockstead
     end
 
     def diagnose(error)
-      return Trouble.new(error.message, :local) if error.is_a?(Errno::EMFILE)
+      return Failure.new(error.message, :local) if error.is_a?(Errno::EMFILE)
 
       # Net::HTTP connects again if it sees that a kept connection is closed.
       @sent = nil if error.is_a?(Errno::ECONNREFUSED)
-      return Trouble.new(error.message, :stale) if @reused && !@heard && !error.is_a?(Timeout::Error)
+      return Failure.new(error.message, :stale) if @reused && !@heard && !error.is_a?(Timeout::Error)
 
       Diagnosis.of(error, node)
     end

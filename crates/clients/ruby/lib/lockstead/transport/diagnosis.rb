@@ -1,14 +1,14 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The Trouble that an error of a connection stands for, with advice if the address or the certificate is wrong.
+  # The Failure that an error of a connection stands for, with advice if the address or the certificate is wrong.
   module Diagnosis # :nodoc:
     class << self
       def of(error, node)
         advice = advice(error.message, node)
-        return Trouble.new("#{advice} (#{error.message})", :misconfigured) if advice
+        return Failure.new("#{advice} (#{error.message})", :misconfigured) if advice
 
-        Trouble.new(error.message, kind_for(error))
+        Failure.new(error.message, kind_for(error))
       end
 
       private

@@ -15,7 +15,7 @@ module Lockstead
 
       def read_nonblock(length, buffer = nil, exception: true)
         data = super
-        raise Trouble, 'the response is too large' if data.is_a?(String) && (@bytes_left -= data.bytesize).negative?
+        raise Failure, 'the response is too large' if data.is_a?(String) && (@bytes_left -= data.bytesize).negative?
 
         data
       end
@@ -170,7 +170,7 @@ module Lockstead
     # Net::HTTP accepts a body that is shorter than its Content-Length.
     def check_length(response)
       length = response.content_length unless response.chunked?
-      raise Trouble.new('the response was cut off', :disconnected) if length && response.body.to_s.bytesize < length
+      raise Failure.new('the response was cut off', :disconnected) if length && response.body.to_s.bytesize < length
     end
   end
   private_constant :Connection

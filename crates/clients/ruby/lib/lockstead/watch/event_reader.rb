@@ -18,7 +18,7 @@ module Lockstead
       @data = ''.b
     end
 
-    # Yields for each block that these bytes complete: its Event, or nil if it has none. Raises Trouble if the node ends
+    # Yields for each block that these bytes complete: its Event, or nil if it has none. Raises Failure if the node ends
     # the stream, or an event is malformed.
     def feed(bytes, &)
       bytes.b.each_line do |part|
@@ -57,12 +57,12 @@ module Lockstead
       return unless @type == 'state' || @type == 'end' || CHANGES.include?(@type)
 
       case [@type, JSON.parse(text(@data), symbolize_names: true)]
-      in ['end', { error: { message: } }] then raise Trouble, "it ended the watch: #{message}"
+      in ['end', { error: { message: } }] then raise Failure, "it ended the watch: #{message}"
       in ['state', { holds: HOLDS => holds }] then Event.new(type: @type, id: @block_id, holds:)
       in [type, hold] if CHANGES.include?(type) && HOLDS.call([hold]) then Event.new(type:, id: @block_id, hold:)
       end
     rescue JSON::ParserError, NoMatchingPatternError
-      raise Trouble, "it sent a malformed #{@type} event"
+      raise Failure, "it sent a malformed #{@type} event"
     end
 
     def text(bytes) = bytes.force_encoding(Encoding::UTF_8).scrub

@@ -25,13 +25,13 @@ module Lockstead
     end
 
     # Notes the end of a try. Yields 'disconnected' if every endpoint has now been tried in vain.
-    def ended(node, trouble)
-      @in_vain[node] = trouble unless @delivered
+    def ended(node, failure)
+      @in_vain[node] = failure unless @delivered
       @delivered = false
       return if @disconnected || @in_vain.size < @endpoints.size
 
       @disconnected = true
-      yield Event.new(type: 'disconnected', id: @id).tap { |event| event.message = Trouble.list(@in_vain) }
+      yield Event.new(type: 'disconnected', id: @id).tap { |event| event.message = Failure.list(@in_vain) }
     end
   end
   private_constant :Outage

@@ -23,7 +23,7 @@ module Lockstead
       @give_up = Lockstead.now + cluster.timeout
       @opened = @warned = false
       @pause = PAUSE_MIN
-      @troubles = {}
+      @failures = {}
       @refused_keys = []
       @outage = Outage.new(cluster.endpoints, after)
     end
@@ -40,23 +40,23 @@ module Lockstead
 
     private
 
-    # Reads from one node for as long as that works, and returns the Trouble that ended it.
+    # Reads from one node for as long as that works, and returns the Failure that ended it.
     def follow(node, &)
       connection = Connection.new(node, @cluster.credentials.cert_store)
       key = @cluster.credentials.key
       headers = { 'accept' => 'text/event-stream', 'accept-encoding' => 'identity',
                   'authorization' => key && "Bearer #{key}" }.compact
       path = "/v1/locks/watch?#{URI.encode_www_form({ **@query, after: @after }.compact)}"
-      connection.open(patience)
+      connection.open(timeout)
       connection.stream(path, headers) do |head|
         head.code == '200' ? read(connection, head, &) : refusal(head, key)
       end
     rescue Error, Background::Closed
       raise
-    rescue Trouble => e
+    rescue Failure => e
       e
     rescue Timeout::Error
-      Trouble.new('no answer in time')
+      Failure.new('no answer in time')
     rescue StandardError => e
       Diagnosis.of(e, node)
     ensure
@@ -64,22 +64,22 @@ module Lockstead
     end
 
     # Until a stream has opened, one silent node must not use up the whole timeout.
-    def patience
+    def timeout
       return SILENCE_MAX if @opened
 
       [@cluster.timeout / @cluster.endpoints.size, @give_up - Lockstead.now].min.clamp(1, SILENCE_MAX)
     end
 
     def read(connection, head, &)
-      return Trouble.new('HTTP 200, but not an event stream') unless head.content_type&.casecmp?('text/event-stream')
+      return Failure.new('HTTP 200, but not an event stream') unless head.content_type&.casecmp?('text/event-stream')
 
       @opened = true
-      @troubles.clear
+      @failures.clear
       @refused_keys.clear
       stable_at = Lockstead.now + STABLE
       reader = EventReader.new(@after)
       connection.each_piece(head, SILENCE_MAX) { |bytes| reader.feed(bytes) { |event| @outage.delivered(event, &) } }
-      Trouble.new('it closed the connection')
+      Failure.new('it closed the connection')
     ensure
       @after = reader.id if reader
       recovered if stable_at && Lockstead.now >= stable_at
@@ -93,32 +93,32 @@ module Lockstead
     # Raises the error that the response stands for, unless another node or another key may do better.
     def refusal(head, key)
       answer = Answer.new(Response.new(head).decision(->(_) { false }))
-      return Trouble.new("it doesn't know the path of the watch", :wrong_path) if answer.code == 'not_found'
-      if Call::KEY_REFUSED.include?(answer.code) && @cluster.credentials.replace_key(@refused_keys << key)
-        return Trouble.new('it refused the old key', :old_key)
+      return Failure.new("it doesn't know the path of the watch", :wrong_path) if answer.code == 'not_found'
+      if RetryLoop::KEY_REFUSED.include?(answer.code) && @cluster.credentials.replace_key(@refused_keys << key)
+        return Failure.new('it refused the old key', :old_key)
       end
 
       answer.value if REFUSALS.include?(head.code)
-      Trouble.new(answer.body[:error][:message] || answer.code)
+      Failure.new(answer.body[:error][:message] || answer.code)
     end
 
-    def note(node, trouble, &)
-      @cluster.log.debug("/v1/locks/watch at #{node.url}: #{trouble.message}")
-      return if trouble.kind == :old_key
+    def note(node, failure, &)
+      @cluster.log.debug("/v1/locks/watch at #{node.url}: #{failure.message}")
+      return if failure.kind == :old_key
 
-      @troubles[node] = trouble
+      @failures[node] = failure
       raise Refused.new(WRONG_PATHS, code: 'not_found') if everywhere?(:wrong_path)
 
       if @opened
-        @cluster.log.warn("a watch was interrupted and is tried again: #{node.url}: #{trouble.message}") unless @warned
+        @cluster.log.warn("a watch was interrupted and is tried again: #{node.url}: #{failure.message}") unless @warned
         @warned = true
-        @outage.ended(node, trouble, &)
+        @outage.ended(node, failure, &)
       elsif Lockstead.now >= @give_up || everywhere?(:misconfigured)
-        raise Unavailable, "no node could serve the request: #{Trouble.list(@troubles)}"
+        raise Unavailable, "no node could serve the request: #{Failure.list(@failures)}"
       end
     end
 
-    def everywhere?(kind) = @cluster.endpoints.all? { |node| @troubles[node]&.kind == kind }
+    def everywhere?(kind) = @cluster.endpoints.all? { |node| @failures[node]&.kind == kind }
   end
   private_constant :Watcher
 end
