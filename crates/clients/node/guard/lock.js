@@ -1,3 +1,5 @@
+// The guard of a held lock, and its release.
+
 "use strict";
 
 const { RELEASE, RENEW } = require("../protocol/responses.js");
@@ -7,6 +9,13 @@ const { releaseDone } = require("../jobs/jobs.js");
 const { keepRefused, TTL_MIN } = require("./keep.js");
 const { checkKeep, requireExclusive } = require("../protocol/checks.js");
 
+/**
+ * @typedef {import("../renewer/hold.js").Lease} Lease
+ * @typedef {import("./keep.js").Refusal} Refusal
+ * @typedef {"done" | "failed"} Result
+ */
+
+/** @type {FinalizationRegistry<Lease>} */
 const dropped = new FinalizationRegistry((lease) => lease.drop());
 
 class Lock {
@@ -17,8 +26,17 @@ class Lock {
   #hasOwner;
   #delay;
   #since = now();
+  /** @type {Promise<void> | undefined} */
   #released;
 
+  /**
+   * @param {object} shared
+   * @param {import("../retry/cluster.js").Cluster} shared.cluster
+   * @param {import("../cleanup/queue.js").CleanupQueue} shared.cleanupQueue
+   * @param {Lease} lease
+   * @param {import("../protocol/responses.js").Json} grant
+   * @param {import("../protocol/values.js").Terms} terms
+   */
   constructor(
     { cluster, cleanupQueue },
     lease,
@@ -69,6 +87,7 @@ class Lock {
     return (this.#released ??= this.#release());
   }
 
+  /** @param {unknown} length */
   async keep(length) {
     const keep = checkKeep(length);
     if (keep > 0) requireExclusive("keep", this.#share);
@@ -94,6 +113,7 @@ class Lock {
     }
   }
 
+  /** @param {Result} result */
   async #endRun(result) {
     if (!this.period) {
       throw new TypeError(
@@ -103,6 +123,7 @@ class Lock {
     await (this.#released ??= this.#release({ result }));
   }
 
+  /** @param {{ keep?: number, result?: Result }} how */
   async #release({ keep = 0, result } = {}) {
     const lease = this.#lease;
     const { aborted: lost, reason } = this.signal;
@@ -131,8 +152,13 @@ class Lock {
     }
   }
 
-  // No lock expires during an outage. So afterwards the cluster may still count
-  // this one, and it would be in everybody's way for a whole TTL.
+  /**
+   * No lock expires during an outage. So afterwards the cluster may still count
+   * this one, and it would be in everybody's way for a whole TTL.
+   *
+   * @param {unknown} error
+   * @param {Result} [result]
+   */
   #afterFailedRelease(error, result) {
     const { lostReason, proof } = this.#lease;
     const isUnanswered = error instanceof UnavailableError;
@@ -145,7 +171,8 @@ class Lock {
     // Another program with that owner may have the token by then.
     if (this.#hasOwner) return;
     // The release of a lost lock would skip its delay.
-    if (!isUnanswered && (lostReason !== "expired" || this.#delay > 0)) return;
+    if (!isUnanswered && (lostReason !== "expired" || (this.#delay ?? 0) > 0))
+      return;
     // A run that has lost its lock is no success.
     const body = {
       ...proof,
@@ -154,21 +181,27 @@ class Lock {
     this.#cleanupQueue.add(RELEASE, { body });
   }
 
+  /**
+   * @param {number} keep
+   * @param {number} left
+   * @param {number} timeout
+   */
   async #keep(keep, left, timeout) {
     const { proof, hedgeDelay, heldToken } = this.#lease;
     heldToken.keepUntil(now() + left);
     const options = { timeout, hedgeDelay, persists: true };
-    const markDone = (ttl) => {
+    const markDone = (/** @type {number | undefined} */ ttl) => {
       const body = { ...proof, ttl_ms: ttl, done: true };
       return this.#cluster.call(RENEW, { ...options, body });
     };
     try {
       await markDone(left);
     } catch (error) {
-      if (error.code !== "invalid_ttl") throw error;
+      const { code, max } = /** @type {Refusal} */ (error);
+      if (code !== "invalid_ttl") throw error;
       // The work is done, so the other machines must not start it at once.
-      await markDone(error.max);
-      throw keepRefused(keep, error.max);
+      await markDone(max);
+      throw keepRefused(keep, max);
     }
   }
 }

@@ -3,9 +3,15 @@
 const { doneInWords, inWords } = require("./holders.js");
 const { printable } = require("../platform/log.js");
 
+/** @typedef {import("./responses.js").Json} Json */
+
 class LocksteadError extends Error {
   name = "LocksteadError";
 
+  /**
+   * @param {string} message
+   * @param {Json} details
+   */
   constructor(message, details) {
     super(message);
     Object.assign(this, details);
@@ -35,6 +41,10 @@ class UnavailableError extends LocksteadError {
 /**
  * Makes an error of the one that a node answered about the lock `asked`, which
  * may be the first of a `pool`.
+ *
+ * @param {Json} error
+ * @param {string} [asked]
+ * @param {string[]} [pool]
  */
 function refusal(error, asked, pool) {
   const { code, message, holders = [], hold_off_ms = 0, max } = error;
@@ -51,8 +61,11 @@ function refusal(error, asked, pool) {
     const hasMax = Number.isInteger(max) && max > 0;
     return new RefusedError(message, hasMax ? { code, max } : { code });
   }
+  /** @type {Json} */
   const lock = { name: asked, ...error, holders };
-  const left = holders.map((holder) => holder.expires_in_ms);
+  const left = holders.map(
+    (/** @type {Json} */ holder) => holder.expires_in_ms,
+  );
   const lead = pool ? "no lock of the pool is free; " : "";
   return new HeldError(lead + inWords(lock, message), {
     code,
@@ -67,6 +80,7 @@ function refusal(error, asked, pool) {
   });
 }
 
+/** @param {Json} error */
 function alreadyDone(error) {
   return new AlreadyDoneError(doneInWords(error), {
     code: error.code,
@@ -83,6 +97,7 @@ function alreadyDone(error) {
   });
 }
 
+/** @param {Json} error */
 function pauseReason({ paused }) {
   return paused ? paused.reason || "no reason was given" : undefined;
 }
