@@ -4,17 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 )
 
 // keptMin is the shortest time for which the cluster lets a lock be held.
 const keptMin = 100 * time.Millisecond
-
-// allowedRange finds the longest TTL in the field `allowed` of the error invalid_ttl.
-var allowedRange = regexp.MustCompile(`from \d+ to (\d+)`)
 
 // checkKeep asks the cluster whether it keeps locks for so long. A node checks the length of a renewal before its token,
 // so a renewal with a token that nobody has finds that out and changes nothing.
@@ -67,12 +62,10 @@ func (h *hold) keep(length, validFor time.Duration) error {
 
 // longestTTL returns the limit that an invalid_ttl names, or 0.
 func longestTTL(refused *Error) time.Duration {
-	if match := allowedRange.FindStringSubmatch(refused.allowed); match != nil {
-		if ms, err := strconv.ParseInt(match[1], 10, 64); err == nil && isLength(&ms) {
-			return time.Duration(ms) * time.Millisecond
-		}
+	if !isLength(&refused.max) {
+		return 0
 	}
-	return 0
+	return time.Duration(refused.max) * time.Millisecond
 }
 
 func keepError(keep time.Duration, refused *Error, consequence string) *Error {

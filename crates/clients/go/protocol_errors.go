@@ -48,7 +48,7 @@ type Error struct {
 	isLocal       bool          // ErrUnavailable: this process lacks file descriptors, which says nothing about the node
 	misconfigured bool          // ErrUnavailable: the scheme is wrong, or the certificate is not trusted
 	field         string        // ErrRefused: the field of the request that is wrong
-	allowed       string        // ErrRefused: what the field may be, in the words of the node
+	max           int64         // ErrRefused: the highest value that the field may have, or 0
 	useNumber     *int64        // ErrRefused: the hold's use number, if other_use has named one
 	warnings      []string      // ErrHeld: about the schedule or the zone
 }

@@ -114,7 +114,7 @@ func (live) isWhole() bool { return true }
 func decodeError(status int, text []byte) *Error {
 	var body struct {
 		Error struct {
-			Code, Message, Field, Allowed string
+			Code, Message, Field string
 			LockState
 			HoldOffMS    int64 `json:"hold_off_ms"`
 			RetryAfterMS int64 `json:"retry_after_ms"`
@@ -128,13 +128,15 @@ func decodeError(status int, text []byte) *Error {
 			Warnings      []string  `json:"warnings"`
 
 			Paused    *struct{ Reason string }
-			UseNumber *int64 `json:"use_number"`
+			UseNumber *int64          `json:"use_number"`
+			Max       json.RawMessage // One that is no int64 must not spoil the error.
 		}
 	}
 	if status < 400 || json.Unmarshal(text, &body) != nil || body.Error.Code == "" {
 		return nil
 	}
-	refused := &Error{Kind: ErrRefused, Code: body.Error.Code, allowed: body.Error.Allowed}
+	refused := &Error{Kind: ErrRefused, Code: body.Error.Code}
+	_ = json.Unmarshal(body.Error.Max, &refused.max) // It stays 0 after an error.
 	refused.Message = unprintable.ReplaceAllString(body.Error.Message, "?")
 	refused.field, refused.warnings = body.Error.Field, body.Error.Warnings
 	switch {

@@ -73,6 +73,17 @@ func TestKeepThatIsTooLongKeepsForTheLongestTime(t *testing.T) {
 	}
 }
 
+func TestRefusalOfAKeepStandsWithoutAUsableMax(t *testing.T) {
+	t.Parallel()
+	for _, field := range []string{`"allowed":"from 100 to 5000"`, `"max":"5000"`, `"max":-1`, `"max":18446744073709551615`} {
+		client := answering(t, 400, `{"error":{"code":"invalid_ttl","message":"no",`+field+`}}`)
+		err := client.RunOnce(t.Context(), "a", week, lockstead.Options{}, succeed)
+		if !errors.Is(err, lockstead.ErrRefused) || !strings.Contains(err.Error(), "the longest ttl of this cluster.") {
+			t.Error(field, err)
+		}
+	}
+}
+
 func TestCancellationAtAnyRequestLeavesNoLock(t *testing.T) {
 	t.Parallel()
 	for _, op := range []string{"livez", "renew", "acquire"} {

@@ -85,7 +85,7 @@ func (c *cluster) decide(r call) (status int, body string) {
 	case r.Op == "batch":
 		return 404, `{"error":{"code":"not_found","message":"no"}}`
 	case r.TTL > ttlMaxMS:
-		return 400, `{"error":{"code":"invalid_ttl","message":"no","allowed":"an integer from 100 to 86400000, or 0"}}`
+		return 400, `{"error":{"code":"invalid_ttl","message":"no","min":100,"max":86400000}}`
 	case r.Op == "acquire" && g == nil:
 		c.fence++
 		g = &grant{fence: c.fence, serial: lastSerial.Add(1), requestID: r.RequestID, owner: r.Owner, ttl: 30_000}
