@@ -1,6 +1,7 @@
 package lockstead
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -19,8 +20,7 @@ const keyFileBytesMax = 8192 + 64
 var (
 	keyAsPath     = regexp.MustCompile(`^[^\w./]*(lsk_[^./\\]{29,}|eyJ[^/\\]{29,})$`)
 	wellFormedKey = regexp.MustCompile(`^(lsk_|eyJ)[!-~]*$`)
-	// A key is ASCII, so this turns UTF-16 into UTF-8, too.
-	withoutByteOrderMarks = strings.NewReplacer("\xef\xbb\xbf", "", "\xff\xfe", "", "\xfe\xff", "", "\x00", "")
+	indentation   = regexp.MustCompile(`(?m)^[ \t]+`)
 )
 
 // secret is a key. It is a function so that no dump of the client shows it.
@@ -79,7 +79,7 @@ func (c *credentials) replace(refused []string) bool {
 	return false
 }
 
-// readKeyFile returns the key in a file, however an editor has saved it. No error shows what is in the file.
+// readKeyFile returns the key in a file in UTF-8, without the spaces or quotes around it. No error shows its content.
 func readKeyFile(path string) (string, error) {
 	if keyAsPath.MatchString(path) {
 		return "", errors.New("the key file is a key, not a path: put it into LOCKSTEAD_KEY")
@@ -90,16 +90,47 @@ func readKeyFile(path string) (string, error) {
 	}
 	defer file.Close()
 	text, err := io.ReadAll(io.LimitReader(file, keyFileBytesMax+1))
-	key := strings.Trim(withoutByteOrderMarks.Replace(string(text)), " \t\r\n\"'")
+	key := strings.Trim(withoutByteOrderMarks(text), " \t\r\n\"'")
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("can't read the key file: %w", err)
 	case len(text) > keyFileBytesMax:
-		return "", fmt.Errorf("the key file %s is longer than %d bytes, so it holds no key", path, keyFileBytesMax)
+		return "", fmt.Errorf("the key file %s is longer than %d bytes, so it holds no key in UTF-8", path, keyFileBytesMax)
 	case key == "":
 		return "", fmt.Errorf("the key file %s is empty", path)
 	case !wellFormedKey.MatchString(key):
-		return "", fmt.Errorf("the key file %s holds no key: a key begins with lsk_ or eyJ, and has no spaces", path)
+		return "", fmt.Errorf("the key file %s holds no key: it must be UTF-8, and a key begins with lsk_ or eyJ, "+
+			"and has no spaces", path)
 	}
 	return key, nil
+}
+
+// readCAFile returns all certificates in a PEM file. Package x509 skips in silence what it can't parse, so it gets them one
+// at a time.
+func readCAFile(path string) (*x509.CertPool, error) {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	const label = "CERTIFICATE-----" // It ends the first and the last line of a certificate.
+	text := indentation.ReplaceAllString(withoutByteOrderMarks(content), "")
+	if !strings.Contains(text, label) || strings.Contains(text, "\x00") {
+		return nil, errors.New("a CA file must have certificates as PEM in UTF-8")
+	}
+	trusted := x509.NewCertPool()
+	for i, block := range strings.SplitAfter(text, "-----END "+label) {
+		labels := strings.Count(block, label)
+		if labels == 0 {
+			continue
+		}
+		if labels != 2 || !trusted.AppendCertsFromPEM([]byte(block)) {
+			return nil, fmt.Errorf("certificate %d is not valid X.509 as PEM in UTF-8: replace or remove it", i+1)
+		}
+	}
+	return trusted, nil
+}
+
+// withoutByteOrderMarks also drops those in the middle, where cat leaves them.
+func withoutByteOrderMarks(content []byte) string {
+	return strings.ReplaceAll(string(content), "\ufeff", "")
 }

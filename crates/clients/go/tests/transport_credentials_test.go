@@ -1,6 +1,9 @@
 package lockstead_test
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"net/http"
@@ -41,7 +44,6 @@ func TestKeyComesFromTheVariableOrElseFromTheFile(t *testing.T) {
 	node := secured(t)
 	for name, test := range map[string]struct{ file, variable string }{
 		"saved by an editor": {"\ufeff lsk_good \r\n", ""},
-		"UTF-16":             {"\xff\xfel\x00s\x00k\x00_\x00g\x00o\x00o\x00d\x00", ""},
 		"wrong file":         {"lsk_bad", "lsk_good"},
 		"empty file":         {"", "lsk_good"},
 	} {
@@ -90,4 +92,61 @@ func TestUnusableKeyFileIsNamedButNotShown(t *testing.T) {
 			t.Error(file, err)
 		}
 	}
+}
+
+// inUTF16 takes ASCII, and adds no byte order mark.
+func inUTF16(text string) string { return strings.Join(strings.Split(text, ""), "\x00") + "\x00" }
+
+func TestKeyFileInUTF16IsRefused(t *testing.T) {
+	for _, text := range []string{inUTF16("lsk_secret"), "\xff\xfe" + inUTF16("lsk_secret")} {
+		file := write(t, filepath.Join(t.TempDir(), "key"), text)
+		_, err := lockstead.New("https://127.0.0.1:1", lockstead.KeyFile(file))
+		if err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), "UTF-8") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+func TestNoCAOfABundleIsSkipped(t *testing.T) {
+	node := secured(t)
+	content, err := os.ReadFile(os.Getenv("LOCKSTEAD_CA"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ours, other := string(content), otherCA(t)
+	der, _ := pem.Decode(content)
+	for name, test := range map[string]struct {
+		text      string
+		isTrusted bool
+	}{
+		"marks and CRLF":  {strings.ReplaceAll("\ufeff"+other+"\ufeff"+ours, "\n", "\r\n"), true},
+		"indented":        {other + "  " + strings.ReplaceAll(ours, "\n", "\n  "), true},
+		"joined":          {strings.TrimSpace(other) + ours, true},
+		"cut off":         {other + ours[:200], false},
+		"without its end": {ours[:200] + "\n" + other, false},
+		"commented out":   {other + "#" + ours, false},
+		"UTF-16":          {inUTF16(ours), false},
+		"half in UTF-16":  {other + inUTF16(ours), false},
+		"DER":             {string(der.Bytes), false},
+	} {
+		file := write(t, filepath.Join(t.TempDir(), "ca.pem"), test.text)
+		client, err := lockstead.New(node, lockstead.CA(file), lockstead.Key("lsk_good"))
+		if err == nil {
+			_, err = client.Acquire(t.Context(), name, 0, 0)
+		}
+		isRefused := err != nil && strings.Contains(err.Error(), file) && strings.Contains(err.Error(), "PEM in UTF-8")
+		if test.isTrusted && err != nil || !test.isTrusted && !isRefused {
+			t.Error(name, err)
+		}
+	}
+}
+
+// otherCA returns a certificate that no node has.
+func otherCA(t *testing.T) string {
+	public, private, _ := ed25519.GenerateKey(nil) // It never fails.
+	der, err := x509.CreateCertificate(rand.Reader, new(x509.Certificate), new(x509.Certificate), public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
