@@ -1,69 +1,86 @@
 # frozen_string_literal: true
 
 module Lockstead
-  # The time in which the program was blocked: it was stopped, or its own work kept the GVL. That shows as a sleep that
-  # takes too long. All times are in seconds.
+  # The time in which the program was blocked: it was stopped, or its own work kept the GVL. A thread takes a sample
+  # after each short sleep, and a sleep that takes too long is a stall. All times are in seconds.
+  #
+  # 1. Readers take no mutex, because they may run in a trap handler. So a Sample is only ever replaced as a whole.
+  # 2. A stall counts at once, even if the reader runs before the sampling thread does.
   class AdmissionStalls # :nodoc:
-    # How often the meter checks that the program runs. A check may be late by as much without counting.
+    # The sleep between two samples. A sample may be late by as much without counting as a stall.
     TICK = 0.01
 
-    # After +start+, it measures for as long as the block says.
+    # The sum of the stalls so far, when the next sample is due (nil if none follows), and the process that took it.
+    Sample = Struct.new(:blocked, :next_due, :pid)
+
+    # After +start+, it measures for as long as the block returns true.
     def initialize(&needed)
       @needed = needed
       @mutex = Mutex.new
       @thread = nil
-      # The sum up to the last check, when the next one is due, and in which process. They change together.
-      @state = [0, nil, nil]
-      # The sum at the first trouble since the last answer, and the longest stall since then.
-      @before_outage = Float::INFINITY
-      @longest_stall = 0
+      @sample = Sample.new(0, nil, nil)
+      # It is nil unless there is an outage.
+      @blocked_before_outage = nil
+      @longest_stall_in_outage = 0
     end
 
-    # The sum so far. Any thread may ask, also in a trap handler.
+    # The sum of all stalls, including the current one.
     def blocked
-      state = @state
-      state.first + stall(state)
+      sample = @sample
+      sample.blocked + stall_since(sample)
     end
 
-    # The blocked time that a caller gets back, if it was queued at the sum +before+. An outage would fail the caller
-    # anyway, so it excuses only its longest stall. A node may have answered during that one.
-    def excused_since(before)
-      excused = [blocked, @before_outage + [@longest_stall, stall(@state)].max].min
-      [excused - before, 0].max
-    end
+    # The time that a caller gets back, if +blocked+ was +before+ when it was queued.
+    def excused_since(before) = [excusable - before, 0].max
 
     # Begins an outage, which lasts until the next answer.
     def note_trouble
-      return if @before_outage.finite?
+      return if outage?
 
-      @longest_stall = 0
-      @before_outage = blocked
+      @longest_stall_in_outage = 0
+      @blocked_before_outage = blocked
     end
 
-    def note_answer = @before_outage = Float::INFINITY
+    def note_answer = @blocked_before_outage = nil
 
     # Only for background threads.
     def start
-      @mutex.synchronize { @thread = Background.thread { sleep(TICK) while check } unless @thread&.alive? }
+      @mutex.synchronize { @thread = Background.thread { sleep(TICK) while take_sample } unless sampling? }
     end
 
     private
 
-    # For how long the program has been blocked since the last check.
-    def stall(state)
-      _, due, pid = state
-      late = due && pid == Process.pid && @thread&.alive? ? Lockstead.now - due : 0
-      late > TICK ? late : 0
+    def outage? = !@blocked_before_outage.nil?
+    def sampling? = @thread&.alive?
+    def sample_again? = @needed.call && !Background.exiting?
+
+    # A forked child has its parent's last sample, but not the thread that would take the next one.
+    def successor_expected?(sample) = sample.next_due && sample.pid == Process.pid && sampling?
+
+    # An outage would fail the caller anyway, so only its longest stall counts. A node may have answered in that one.
+    def excusable
+      before_outage = @blocked_before_outage # Another thread may end the outage meanwhile.
+      return blocked unless before_outage
+
+      longest_stall = [@longest_stall_in_outage, stall_since(@sample)].max
+      [blocked, before_outage + longest_stall].min
     end
 
-    # Returns nil if the thread is to end.
-    def check
+    def stall_since(sample)
+      return 0 unless successor_expected?(sample)
+
+      lateness = Lockstead.now - sample.next_due
+      lateness > TICK ? lateness : 0
+    end
+
+    # Returns whether another sample follows.
+    def take_sample
       @mutex.synchronize do
-        due = Lockstead.now + TICK if @needed.call && !Background.exiting?
-        @longest_stall = [@longest_stall, stall(@state)].max
-        @state = [blocked, due, Process.pid]
-        @thread = nil unless due
-        due
+        next_due = Lockstead.now + TICK if sample_again?
+        @longest_stall_in_outage = [@longest_stall_in_outage, stall_since(@sample)].max
+        @sample = Sample.new(blocked, next_due, Process.pid)
+        @thread = nil unless next_due
+        !next_due.nil?
       end
     end
   end
