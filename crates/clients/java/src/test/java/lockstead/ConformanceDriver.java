@@ -9,7 +9,9 @@ import java.io.InputStreamReader;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.security.KeyStore;
 import java.security.Security;
+import java.security.cert.CertificateFactory;
 import java.time.DateTimeException;
 import java.time.Duration;
 import java.time.Instant;
@@ -26,6 +28,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
 import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
 
 /**
  * The driver for the cases that all clients share. It does what it reads from stdin, one JSON
@@ -50,7 +53,7 @@ final class ConformanceDriver {
     String systemCa = System.getenv("SSL_CERT_FILE");
     if (systemCa != null
         && System.getenv("LOCKSTEAD_KEY") != null) { // The JVM doesn't read this variable.
-      SSLContext.setDefault(new TransportCredentials(true, null, null, Path.of(systemCa)).tls());
+      SSLContext.setDefault(trusting(Path.of(systemCa)));
     }
     ConformanceDriver driver = new ConformanceDriver();
     BufferedReader input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
@@ -63,6 +66,22 @@ final class ConformanceDriver {
               .getBytes(UTF_8));
       System.out.flush();
     }
+  }
+
+  /** It uses only the JDK, because this driver is also built against earlier releases. */
+  private static SSLContext trusting(Path ca) throws Exception {
+    KeyStore store = KeyStore.getInstance("PKCS12");
+    store.load(null, null);
+    try (var file = Files.newInputStream(ca)) {
+      for (var certificate : CertificateFactory.getInstance("X.509").generateCertificates(file)) {
+        store.setCertificateEntry("ca-" + store.size(), certificate);
+      }
+    }
+    TrustManagerFactory factory = TrustManagerFactory.getInstance("PKIX");
+    factory.init(store);
+    SSLContext context = SSLContext.getInstance("TLS");
+    context.init(null, factory.getTrustManagers(), null);
+    return context;
   }
 
   private static LocksteadClient newClient() {
