@@ -1,6 +1,6 @@
 package lockstead;
 
-import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
@@ -13,6 +13,8 @@ import java.security.KeyStore;
 import java.security.cert.Certificate;
 import java.security.cert.CertificateException;
 import java.security.cert.CertificateFactory;
+import java.util.Collection;
+import java.util.List;
 import javax.net.ssl.KeyManager;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManager;
@@ -24,6 +26,7 @@ final class TransportCredentials {
   // A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
   private static final int KEY_FILE_BYTES_MAX = 8_192 + 64;
   private static final int CA_FILE_BYTES_MAX = 16 << 20;
+  private static final String NOT_PEM = "the file must hold certificates as PEM in UTF-8";
 
   private final @Nullable Path keyFile;
   private final @Nullable Path ca;
@@ -101,14 +104,8 @@ final class TransportCredentials {
   private static TrustManager[] trusting(Path ca) throws IOException, GeneralSecurityException {
     KeyStore store = KeyStore.getInstance("PKCS12");
     store.load(null, null);
-    try (InputStream file = new ByteArrayInputStream(readCertificates(ca))) {
-      for (Certificate certificate :
-          CertificateFactory.getInstance("X.509").generateCertificates(file)) {
-        store.setCertificateEntry("ca-" + store.size(), certificate);
-      }
-    }
-    if (store.size() == 0) {
-      throw new CertificateException("the file has none");
+    for (Certificate certificate : readCertificates(ca)) {
+      store.setCertificateEntry("ca-" + store.size(), certificate);
     }
     TrustManagerFactory factory =
         TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
@@ -116,21 +113,36 @@ final class TransportCredentials {
     return factory.getTrustManagers();
   }
 
-  /** PEM as the JDK wants it, or else the file as it is: the JDK also reads DER. */
-  private static byte[] readCertificates(Path ca) throws IOException {
-    byte[] bytes;
-    try (InputStream file = Files.newInputStream(ca)) {
-      bytes = file.readNBytes(CA_FILE_BYTES_MAX + 1);
-    }
+  private static Collection<? extends Certificate> readCertificates(Path ca) throws IOException {
+    byte[] bytes = read(ca, CA_FILE_BYTES_MAX + 1);
     if (bytes.length > CA_FILE_BYTES_MAX) {
       throw new IOException("the file is larger than 16 MiB");
     }
-    // PEM is ASCII, so this drops byte order marks and also reads UTF-16.
-    String text = new String(bytes, ISO_8859_1).replaceAll("[\\x00\\xef\\xbb\\xbf\\xfe\\xff]", "");
-    if (!text.contains("-----BEGIN")) {
-      return bytes;
+    String text = decode(bytes);
+    List<String> lines = text.lines().map(String::strip).toList();
+    long blocks = lines.stream().filter(line -> line.contains("-----BEGIN")).count();
+    try {
+      var pem = new ByteArrayInputStream(String.join("\n", lines).getBytes(UTF_8));
+      var certificates = CertificateFactory.getInstance("X.509").generateCertificates(pem);
+      // The JDK silently skips a block that is cut off, and any in UTF-16, which has zero bytes.
+      if (blocks == 0 || certificates.size() < blocks || text.contains("\0")) {
+        throw new IOException(NOT_PEM);
+      }
+      return certificates;
+    } catch (CertificateException e) {
+      throw new IOException(NOT_PEM + ": " + e.getMessage(), e);
     }
-    return String.join("\n", text.lines().map(String::strip).toList()).getBytes(ISO_8859_1);
+  }
+
+  private static byte[] read(Path path, int bytesMax) throws IOException {
+    try (InputStream file = Files.newInputStream(path)) {
+      return file.readNBytes(bytesMax);
+    }
+  }
+
+  /** Drops all byte order marks, because {@code cat} leaves them in the middle of a bundle. */
+  private static String decode(byte[] bytes) {
+    return new String(bytes, UTF_8).replace("\ufeff", "");
   }
 
   private static @Nullable Path pathIn(String variable) {
@@ -154,17 +166,16 @@ final class TransportCredentials {
       throw new IllegalArgumentException(
           "the key file is a key, not a path: put it into LOCKSTEAD_KEY");
     }
-    String text;
-    try (InputStream file = Files.newInputStream(path)) {
-      text = new String(file.readNBytes(KEY_FILE_BYTES_MAX + 1), ISO_8859_1);
+    byte[] bytes;
+    try {
+      bytes = read(path, KEY_FILE_BYTES_MAX + 1);
     } catch (IOException e) {
       throw new IllegalArgumentException("can't read the key file " + path + ": " + e, e);
     }
-    // A key is ASCII, so this drops byte order marks and also reads UTF-16.
-    String key = bare(text.replaceAll("[\\x00\\xef\\xbb\\xbf\\xfe\\xff]", ""));
-    if (text.length() > KEY_FILE_BYTES_MAX || !key.matches("(lsk_|eyJ)[!-~]*")) {
+    String key = bare(decode(bytes));
+    if (bytes.length > KEY_FILE_BYTES_MAX || !key.matches("(lsk_|eyJ)[!-~]*")) {
       throw new IllegalArgumentException(
-          "the key file " + path + " holds no key: a key is one word, lsk_... or eyJ...");
+          "the key file " + path + " holds no key: a key is one word in UTF-8, lsk_... or eyJ...");
     }
     return key;
   }
