@@ -3,8 +3,6 @@ package lockstead;
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Function;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 
 /** The keep of a lock after its work: a check of the length beforehand, and the last renewal. */
 final class GuardKeep {
@@ -51,9 +49,8 @@ final class GuardKeep {
                 () -> loop.ask(Request.keep(lease.grant.name(), lease.grant.token(), lengthMs)));
     Reply reply = keepFor.apply(Math.max(restMs, KEEP_MS_MIN));
     if (reply.is("invalid_ttl")) { // The work is done, so the others must not start it right now.
-      Matcher range =
-          Pattern.compile("from \\d+ to (\\d{1,15})").matcher(reply.body().string("allowed"));
-      long longestMs = range.find() ? Long.parseLong(range.group(1)) : lease.ttlMs;
+      long maxMs = reply.body().number("max");
+      long longestMs = maxMs > 0 ? maxMs : lease.ttlMs;
       keepFor.apply(longestMs).orThrow();
       throw keepTooLong(
           restMs, reply, " The lock is kept for " + Text.length(longestMs) + " instead.");
