@@ -147,6 +147,7 @@ class OwnerTest < TestCase
 
   def test_a_lock_that_is_garbage_collected_does_not_count
     said = program(<<~RUBY)
+      require 'stringio'
       $stderr = StringIO.new
       kept = Array.new(20) { client.lock(_1.to_s, owner: 'me') }
       20.times { |name| Thread.new { client.lock(name.to_s, owner: 'me') }.join }

@@ -7,7 +7,6 @@ require 'json'
 require 'net/http'
 require 'securerandom'
 require 'socket'
-require 'stringio'
 require 'time'
 
 # Net::HTTP names OpenSSL in a rescue clause, so the first failure would load it, even over http.

@@ -21,16 +21,6 @@ module Lockstead
       end
     end
 
-    # A cheaper test of whether a socket is readable now. Net::HTTP makes that test before each request, to see whether
-    # the connection was closed. IO#wait_readable would release the GVL for it, which wakes up another thread.
-    module Peek
-      def wait_readable(timeout = nil)
-        return super unless timeout&.zero?
-
-        self unless recv_nonblock(1, Socket::MSG_PEEK, exception: false) == :wait_readable
-      end
-    end
-
     # Net::HTTP with a limit on what it reads. On its own it reads a header line of any length.
     class Session < Net::HTTP
       attr_writer :resolver
@@ -60,21 +50,8 @@ module Lockstead
       end
 
       def on_connect
-        @socket.io.to_io.extend(Peek)
         @budget = @socket.io.extend(Budget)
         @budget.bytes_left = @allowed
-      end
-    end
-
-    # A POST that can be sent again with another body. It formats its head only once, is sent in one write, and has
-    # Head read the response. That matters with hundreds of renewals per second.
-    class Post < Net::HTTP::Post
-      def exec(socket, version, path)
-        @lines ||= each_capitalized.map { |name, value| "#{name}: #{value}\r\n" }.join
-        socket.write("POST #{path} HTTP/#{version}\r\n#{@lines}Content-Length: #{body.bytesize}\r\n\r\n".b << body.b)
-        response = Head.read_new(socket)
-        # Net::HTTP catches this from a request that has read its own response, and goes on with the body.
-        throw :response, response unless response.is_a?(Net::HTTPInformation)
       end
     end
 
@@ -117,9 +94,9 @@ module Lockstead
 
     # Posts +body+; without one it is a GET. Yields as soon as the head of the response has come.
     def exchange(path, body, headers)
-      request = body ? post(path, body, headers) : Net::HTTP::Get.new(@node.prefix + path, headers)
+      request = (body ? Net::HTTP::Post : Net::HTTP::Get).new(@node.prefix + path, headers)
       @http.allow(HEAD_BYTES_MAX)
-      response = @http.request(request) do
+      response = @http.request(request, body) do
         @http.allow(BODY_BYTES_MAX)
         yield
       end
@@ -158,14 +135,6 @@ module Lockstead
     end
 
     private
-
-    def post(path, body, headers)
-      @post = Post.new(@node.prefix + path, headers) unless @path == path && @headers == headers
-      @path = path
-      @headers = headers
-      @post.body = body
-      @post
-    end
 
     # Net::HTTP accepts a body that is shorter than its Content-Length.
     def check_length(response)
