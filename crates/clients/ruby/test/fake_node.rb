@@ -132,7 +132,7 @@ class FakeNode
 
   def renew(fields)
     too_long = fields[:ttl_ms].to_i > 86_400_000
-    return FakeNode.error(400, 'invalid_ttl', allowed: 'an integer from 100 to 86400000, or 0') if too_long
+    return FakeNode.error(400, 'invalid_ttl', min: 100, max: 86_400_000) if too_long
 
     mine(fields) ? ok(terms(mine(fields).merge!(fields))) : FakeNode.error(409, 'not_holder')
   end

@@ -35,7 +35,7 @@ module Lockstead
     end
 
     # The longest TTL that the cluster grants, in milliseconds, if this is a refusal that names it.
-    def ttl_ms_max = body.dig(:error, :allowed).to_s.scrub[/from \d+ to (\d+)/, 1]&.to_i
+    def ttl_ms_max = body.dig(:error, :max).then { |max| max if max.is_a?(Integer) && max.positive? }
 
     # The error for a +keep+ of so many seconds, if this is the refusal of its TTL.
     def keep_refused(seconds)
