@@ -63,8 +63,18 @@ class InputTest < TestCase
         assert_includes message, file.to_s
         refute_includes message, 'secret'
       end
-      file.binwrite("\uFEFFlsk_secret\r\n".encode('UTF-16LE'))
-      Lockstead::Client.new(HTTPS, key_file: file)
+    end
+  end
+
+  def test_a_key_file_in_utf16_is_refused
+    Dir.mktmpdir do |folder|
+      file = Pathname(folder) / 'key'
+      ["\uFEFFlsk_secret\r\n", 'lsk_secret', 'eyJ.secret'.ljust(8192, 'a')].product(%w[LE BE]) do |text, order|
+        file.binwrite(text.encode("UTF-16#{order}"))
+        message = assert_raises(ArgumentError) { Lockstead::Client.new(HTTPS, key_file: file) }.message
+        assert_match(/#{Regexp.escape(file.to_s)}.*UTF-8/, message)
+        refute_includes message.delete("\0"), 'secret'
+      end
     end
   end
 end

@@ -50,15 +50,6 @@ class LoadingTest < TestCase
     assert_equal %w[a b], @node.locks.keys
   end
 
-  def test_a_key_file_in_utf16_loads_nothing
-    Dir.mktmpdir do |folder|
-      %w[UTF-16LE UTF-16BE].each do |encoding|
-        File.binwrite("#{folder}/key", "\uFEFFlsk_secret".encode(encoding))
-        assert_empty program("#{SPY}Lockstead::Client.new('https://127.0.0.1:1', key_file: '#{folder}/key')")
-      end
-    end
-  end
-
   def test_a_ruby_without_openssl_works_over_http_and_does_not_search_for_it_again
     fail_in_every_way
     assert_equal("no watch\n", without_openssl { program(SPY + FAILURES) })

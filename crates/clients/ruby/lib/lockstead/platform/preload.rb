@@ -16,6 +16,3 @@ rescue LoadError
   # This Ruby has no OpenSSL. The autoload of Net::HTTP can't succeed, and would search for it again at each failure.
   Object.send(:remove_const, :OpenSSL) if Object.autoload?(:OpenSSL)
 end
-
-# A renewal reads the key file again if its key is refused, and that file may be in UTF-16.
-"\xFF\xFEk\x00".dup.force_encoding(Encoding::UTF_16).encode(Encoding::UTF_8)

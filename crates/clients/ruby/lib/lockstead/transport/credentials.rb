@@ -73,11 +73,13 @@ module Lockstead
       raise ArgumentError, 'the key file must be the path of a file, not the key itself' if key_as_path?
 
       bytes = File.binread(@file, KEY_BYTES_MAX + 1).to_s
-      raise ArgumentError, "the key file #{@file} has more than #{KEY_BYTES_MAX} bytes" if bytes.size > KEY_BYTES_MAX
+      if bytes.size > KEY_BYTES_MAX
+        raise ArgumentError, "the key file #{@file} has more than #{KEY_BYTES_MAX} bytes: it must be one key in UTF-8"
+      end
 
       key = bare(decode(bytes))
       raise ArgumentError, "the key file #{@file} is empty" if key.empty?
-      raise ArgumentError, "the key file #{@file} must have one key and nothing else" unless key.match?(/\A[!-~]+\z/)
+      raise ArgumentError, "the key file #{@file} must have only one key, in UTF-8" unless key.match?(/\A[!-~]+\z/)
 
       key
     rescue SystemCallError => e
@@ -86,11 +88,8 @@ module Lockstead
 
     def key_as_path? = @file.b.match?(%r{\A[^\w./]*(lsk_|eyJ)}) && !File.exist?(@file)
 
-    # Editors on Windows write a BOM, and PowerShell writes UTF-16.
-    def decode(bytes)
-      encoding = bytes.start_with?("\xFF\xFE".b, "\xFE\xFF".b) ? Encoding::UTF_16 : Encoding::UTF_8
-      bytes.dup.force_encoding(encoding).encode(Encoding::UTF_8, invalid: :replace).scrub.delete_prefix("\uFEFF")
-    end
+    # Editors on Windows write a BOM.
+    def decode(bytes) = String.new(bytes, encoding: Encoding::UTF_8).scrub.delete_prefix("\uFEFF")
 
     def load_certificates(file)
       return unless file
@@ -98,7 +97,7 @@ module Lockstead
 
       OpenSSL::X509::Store.new.add_file(file)
     rescue OpenSSL::X509::StoreError => e
-      raise e.class, "the certificates to trust can't be read from #{file}: #{e.message}"
+      raise e.class, "the certificates to trust can't be read from #{file}, which must be PEM in UTF-8: #{e.message}"
     end
   end
   private_constant :Credentials
