@@ -50,6 +50,8 @@ func TestWarningsTakeBoundedMemory(t *testing.T) {
 	for i := range warningsMax + 1 {
 		client.passOnWarnings(fmt.Sprint(i), []string{strings.Repeat("x", 2*warningBytesMax)})
 	}
+	warned.Lock()
+	defer warned.Unlock()
 	if len(warned.all) > warningsMax || len(log.messages[0]) > warningBytesMax {
 		t.Errorf("kept %d warnings of %d bytes", len(warned.all), len(log.messages[0]))
 	}

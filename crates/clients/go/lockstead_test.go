@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -69,10 +70,9 @@ func TestDeadline(t *testing.T) {
 }
 
 func TestAnswerThatComesTooLateIsAskedForAgain(t *testing.T) {
-	late := true
+	var wasAsked atomic.Bool
 	client, requests := oneNode(t, func(asked) (int, string) {
-		if late {
-			late = false
+		if !wasAsked.Swap(true) {
 			time.Sleep(150 * time.Millisecond)
 			return http.StatusOK, granted(100)
 		}
