@@ -1,7 +1,7 @@
 //! A node's refusal of a field, in the words of the command line: `--ttl` and `1 d`, not `ttl_ms` and `86400000`.
 
 use lockstead_client::Refusal;
-use lockstead_client::api::ErrorCode;
+use lockstead_client::api::{ErrorCode, ErrorDetail};
 
 use super::text::duration_in_words;
 
@@ -42,15 +42,15 @@ const NAMES: [(&str, &str); 30] = [
 /// The message of a refusal, with its code.
 pub(super) fn refusal_message(refusal: &Refusal) -> String {
     let mut refusal = refusal.clone();
-    let error = &mut refusal.body.error;
-    if let Some(message) = error.field.as_deref().and_then(|field| reworded(field, &error.message, error.code)) {
-        error.message = message;
+    if let Some(message) = reworded(&refusal.body.error) {
+        refusal.body.error.message = message;
     }
     refusal.message()
 }
 
 /// `None` for a message that is not one of the API's two standard forms. It is then shown unchanged.
-fn reworded(field: &str, message: &str, code: ErrorCode) -> Option<String> {
+fn reworded(error: &ErrorDetail) -> Option<String> {
+    let (field, message, code) = (error.field.as_deref()?, error.message.as_str(), error.code);
     let (_, name) = NAMES.iter().find(|(known, _)| *known == field)?;
     if ["field", "query field"].iter().any(|kind| message == format!("unknown {kind} {field:?}")) {
         return Some(format!("the node is too old for {name}: upgrade it"));
@@ -63,23 +63,25 @@ fn reworded(field: &str, message: &str, code: ErrorCode) -> Option<String> {
     if !field.ends_with("_ms") {
         return Some(format!("{name} must be {allowed}"));
     }
-    let mut numbers = allowed.split(|letter: char| !letter.is_ascii_digit()).filter_map(|number| number.parse().ok());
-    let [min, max] = [numbers.next()?, numbers.next()?].map(duration_in_words);
+    let [min, max] = [error.min?, error.max?].map(duration_in_words);
     let advice = if code == ErrorCode::InvalidTtl { ". The nodes' --ttl-max-ms sets the upper limit" } else { "" };
     Some(format!("{name} must be between {min} and {max}{advice}"))
 }
 
 #[cfg(test)]
 mod tests {
+    use lockstead_client::api::ErrorBody;
+
     use super::*;
 
     #[test]
     fn a_field_is_named_as_its_option_and_other_messages_stay() {
-        let check = |field, message| reworded(field, message, ErrorCode::InvalidField);
-        assert_eq!(
-            check("overlap_ms", "overlap_ms must be an integer from 0 to 7200000 (milliseconds)").unwrap(),
-            "--overlap must be between 0 ms and 2 h"
-        );
+        let check = |field, message: &str| {
+            let mut error = ErrorBody::integer(ErrorCode::InvalidField, field, 0..=7_200_000, "").error;
+            error.message = message.to_owned();
+            reworded(&error)
+        };
+        assert_eq!(check("overlap_ms", "overlap_ms must be lower").unwrap(), "--overlap must be between 0 ms and 2 h");
         assert_eq!(check("mode", r#"unknown field "mode""#).unwrap(), "the node is too old for --shared: upgrade it");
         assert_eq!(check("ttl_ms", "this cluster does not keep locks for 2 d"), None);
         assert!(check("label", r#"unknown query field "label""#).unwrap().contains("too old for --label"));

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::acquire::AcquireRequest;
 use crate::locks::Secret;
+use crate::read::Fault;
 
 /// Cancels an acquire, with all its copies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -47,14 +48,19 @@ impl CancelRequest {
     /// Checks the fields against their limits.
     ///
     /// # Errors
-    /// The name of the field that is wrong, or of the rule that [`parse`](crate::parse) explains.
-    pub fn check(self) -> Result<Cancel, &'static str> {
+    /// The field that is wrong, or the rule that is broken.
+    pub fn check(self) -> Result<Cancel, Fault> {
         let Self { name, names, any_of, request_id, except_fence } = self;
         let acquire = AcquireRequest { name, names, any_of, request_id: Some(request_id), ..AcquireRequest::default() };
         let Acquire { lock, extent, request_id, .. } = acquire.check(Ttl::MAX_MS_DEFAULT)?;
         if except_fence.is_some_and(|fence| !(1..=FENCE_MAX.0).contains(&fence)) {
-            return Err("except_fence");
+            return Err(Fault::Field("except_fence"));
         }
-        Ok(Cancel { lock, extent, request_id: request_id.ok_or("request_id")?, except_fence: except_fence.map(Fence) })
+        Ok(Cancel {
+            lock,
+            extent,
+            request_id: request_id.ok_or(Fault::Field("request_id"))?,
+            except_fence: except_fence.map(Fence),
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! Errors: `{"error": {"code", "message", …}}`.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use lockstead_core::keys::KEYS_MAX;
 use lockstead_core::{Denied, HeldBy, HoldOff, KeyRefusal, Limited, Target};
@@ -204,6 +205,12 @@ pub struct ErrorDetail {
     /// What the field may be.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allowed: Option<String>,
+    /// The lowest value of the range in `allowed`, if the field is an integer with a range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min: Option<u64>,
+    /// The highest value of that range. For `invalid_ttl`, it is the longest TTL that the cluster grants.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max: Option<u64>,
     /// `forbidden`: what the key would have to allow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub needed: Option<String>,
@@ -299,6 +306,17 @@ impl ErrorBody {
         let mut body = Self::new(code, format!("{field} must be {allowed}"));
         body.error.field = Some(field.to_owned());
         body.error.allowed = Some(allowed);
+        body
+    }
+
+    /// A field is not an integer in `range`. `note` follows the range in the message.
+    #[must_use]
+    pub fn integer(code: ErrorCode, field: &str, range: RangeInclusive<u64>, note: &str) -> Self {
+        let (min, max) = range.into_inner();
+        // The clients of 0.7.0 take the longest TTL from these words.
+        let mut body = Self::field(code, field, format!("an integer from {min} to {max}{note}"));
+        body.error.min = Some(min);
+        body.error.max = Some(max);
         body
     }
 
@@ -444,10 +462,10 @@ mod tests {
 
     #[test]
     fn an_error_shows_only_the_particulars_it_has() {
-        let body = ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", "an integer from 0 to 300000");
+        let body = ErrorBody::integer(ErrorCode::InvalidWait, "wait_ms", 0..=300_000, "");
         assert_eq!(
             serde_json::to_string(&body).unwrap(),
-            r#"{"error":{"code":"invalid_wait","message":"wait_ms must be an integer from 0 to 300000","field":"wait_ms","allowed":"an integer from 0 to 300000"}}"#
+            r#"{"error":{"code":"invalid_wait","message":"wait_ms must be an integer from 0 to 300000","field":"wait_ms","allowed":"an integer from 0 to 300000","min":0,"max":300000}}"#
         );
     }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::OVERDUE_AFTER_MS_MAX;
 use crate::locks::{lock, reason, rfc3339};
+use crate::read::Fault;
 
 /// Makes a job known before it runs, or gives it a new schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -37,9 +38,13 @@ impl DeclareJobBody {
     /// Checks the fields against their limits, and returns the lock. The node reads the schedule itself.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(&self) -> Result<LockKey, &'static str> {
-        if self.overdue_after_ms > Some(OVERDUE_AFTER_MS_MAX) { Err("overdue_after_ms") } else { lock(&self.name) }
+    /// The field that is wrong.
+    pub fn check(&self) -> Result<LockKey, Fault> {
+        if self.overdue_after_ms > Some(OVERDUE_AFTER_MS_MAX) {
+            Err(Fault::Field("overdue_after_ms"))
+        } else {
+            lock(&self.name)
+        }
     }
 }
 
@@ -83,8 +88,8 @@ impl PauseJobBody {
     /// Checks the fields against their limits.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<(LockKey, JobSetting), &'static str> {
+    /// The field that is wrong.
+    pub fn check(self) -> Result<(LockKey, JobSetting), Fault> {
         Ok((lock(&self.name)?, JobSetting::Pause(reason(&self.reason)?)))
     }
 }
@@ -103,8 +108,8 @@ impl ResumeJobBody {
     /// Checks the fields against their limits.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<(LockKey, JobSetting), &'static str> {
+    /// The field that is wrong.
+    pub fn check(self) -> Result<(LockKey, JobSetting), Fault> {
         Ok((lock(&self.name)?, JobSetting::Resume))
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use crate::locks::rfc3339;
+use crate::read::Fault;
 
 /// What the secret of a key begins with, so that scanners find one that was published.
 pub const KEY_PREFIX: &str = "lsk_";
@@ -126,77 +127,78 @@ pub struct RevokeKeyBody {
 }
 
 impl TryFrom<NewKeyBody> for KeyChange {
-    /// The name of the field that is wrong.
-    type Error = &'static str;
+    /// The field that is wrong.
+    type Error = Fault;
 
-    fn try_from(body: NewKeyBody) -> Result<Self, &'static str> {
+    fn try_from(body: NewKeyBody) -> Result<Self, Fault> {
         let scopes = scopes(&body.allow)?;
         let expires_in_ms = body.expires_in_ms;
         if expires_in_ms.is_some_and(|ms| !(1..=KEY_MS_MAX).contains(&ms)) {
-            return Err("expires_in_ms");
+            return Err(Fault::Field("expires_in_ms"));
         }
         if body.locks_max == Some(0) {
-            return Err("locks_max");
+            return Err(Fault::Field("locks_max"));
         }
-        let hash = parse_hash(&body.sha256).ok_or("sha256")?;
+        let hash = parse_hash(&body.sha256).ok_or(Fault::Field("sha256"))?;
         let action = KeyAction::New { hash, scopes, expires_in_ms, locks_max: body.locks_max };
         Ok(Self::new(name(&body.key)?, action))
     }
 }
 
 impl TryFrom<RotateKeyBody> for KeyChange {
-    /// The name of the field that is wrong.
-    type Error = &'static str;
+    /// The field that is wrong.
+    type Error = Fault;
 
-    fn try_from(body: RotateKeyBody) -> Result<Self, &'static str> {
-        let overlap_ms = Some(body.overlap_ms.unwrap_or(0)).filter(|ms| *ms <= KEY_MS_MAX).ok_or("overlap_ms")?;
-        let hash = parse_hash(&body.sha256).filter(|hash| hash.is_of_a_secret()).ok_or("sha256")?;
+    fn try_from(body: RotateKeyBody) -> Result<Self, Fault> {
+        let overlap_ms =
+            Some(body.overlap_ms.unwrap_or(0)).filter(|ms| *ms <= KEY_MS_MAX).ok_or(Fault::Field("overlap_ms"))?;
+        let hash = parse_hash(&body.sha256).filter(|hash| hash.is_of_a_secret()).ok_or(Fault::Field("sha256"))?;
         Ok(Self::new(name(&body.key)?, KeyAction::Rotate { hash, overlap_ms }))
     }
 }
 
 impl TryFrom<RevokeKeyBody> for KeyChange {
-    /// The name of the field that is wrong.
-    type Error = &'static str;
+    /// The field that is wrong.
+    type Error = Fault;
 
-    fn try_from(body: RevokeKeyBody) -> Result<Self, &'static str> {
+    fn try_from(body: RevokeKeyBody) -> Result<Self, Fault> {
         Ok(Self::new(name(&body.key)?, KeyAction::Revoke))
     }
 }
 
 impl TryFrom<SetKeyBody> for SetKey {
-    /// The name of the field that is wrong, or the rule that is broken.
-    type Error = &'static str;
+    /// The field that is wrong, or the rule that is broken.
+    type Error = Fault;
 
-    fn try_from(body: SetKeyBody) -> Result<Self, &'static str> {
+    fn try_from(body: SetKeyBody) -> Result<Self, Fault> {
         let SetKeyBody { key, revision, allow, locks_max, no_locks_max } = body;
         let no_locks_max = no_locks_max == Some(true);
         if revision == 0 {
-            return Err("revision");
+            return Err(Fault::Field("revision"));
         }
         if locks_max == Some(0) {
-            return Err("locks_max");
+            return Err(Fault::Field("locks_max"));
         }
         if locks_max.is_some() && no_locks_max {
-            return Err("no_locks_max with locks_max");
+            return Err(Fault::Conflict { field: "no_locks_max", other: "locks_max" });
         }
         if allow.as_ref().is_some_and(Vec::is_empty) {
-            return Err("no scopes");
+            return Err(Fault::NoScopes);
         }
         let scopes = allow.as_deref().map(scopes).transpose()?;
         Ok(Self { name: name(&key)?, revision, scopes, locks_max, no_locks_max })
     }
 }
 
-fn scopes(allow: &[String]) -> Result<Vec<Scope>, &'static str> {
+fn scopes(allow: &[String]) -> Result<Vec<Scope>, Fault> {
     let scopes: Result<Vec<_>, _> = allow.iter().map(|scope| Scope::parse(scope)).collect();
     let bytes: usize = allow.iter().map(String::len).sum();
     let fits = |scopes: &Vec<_>| (1..=SCOPES_MAX).contains(&scopes.len()) && bytes <= SCOPES_BYTES_MAX;
-    scopes.ok().filter(fits).ok_or("allow")
+    scopes.ok().filter(fits).ok_or(Fault::Field("allow"))
 }
 
-fn name(text: &str) -> Result<KeyName, &'static str> {
-    KeyName::parse(text).ok().filter(|name| *name != KeyName::admin()).ok_or("key")
+fn name(text: &str) -> Result<KeyName, Fault> {
+    KeyName::parse(text).ok().filter(|name| *name != KeyName::admin()).ok_or(Fault::Field("key"))
 }
 
 /// The key is as it was to be.

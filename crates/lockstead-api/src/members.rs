@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{ErrorBody, ErrorCode};
 use crate::locks::at_most;
+use crate::read::Fault;
 use crate::{NODE_ID_MAX, WAIT_MS_MAX};
 
 /// The longest address, in bytes: the longest DNS name, a colon, a port.
@@ -362,9 +363,9 @@ impl AddMemberBody {
     /// Checks the fields.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<MemberRequest, &'static str> {
-        let id = node_id(self.id).ok_or("id")?;
+    /// The field that is wrong.
+    pub fn check(self) -> Result<MemberRequest, Fault> {
+        let id = node_id(self.id).ok_or(Fault::Field("id"))?;
         check_addresses(&self.peer, &self.api)?;
         request(MemberChange::Add { id, peer: self.peer, api: self.api }, self.wait_ms, self.force.as_deref())
     }
@@ -374,8 +375,8 @@ impl AddressesBody {
     /// Checks the fields of a change of member `id`.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self, id: NodeId) -> Result<MemberRequest, &'static str> {
+    /// The field that is wrong.
+    pub fn check(self, id: NodeId) -> Result<MemberRequest, Fault> {
         check_addresses(&self.peer, &self.api)?;
         request(MemberChange::Move { id, peer: self.peer, api: self.api }, self.wait_ms, self.force.as_deref())
     }
@@ -385,9 +386,9 @@ impl LeaderBody {
     /// Checks the fields.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<MemberRequest, &'static str> {
-        let to = self.to.map(|to| node_id(to).ok_or("to")).transpose()?;
+    /// The field that is wrong.
+    pub fn check(self) -> Result<MemberRequest, Fault> {
+        let to = self.to.map(|to| node_id(to).ok_or(Fault::Field("to"))).transpose()?;
         request(MemberChange::Lead { to }, self.wait_ms, self.force.as_deref())
     }
 }
@@ -396,8 +397,8 @@ impl TermsBody {
     /// Checks the fields of this change.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self, change: MemberChange) -> Result<MemberRequest, &'static str> {
+    /// The field that is wrong.
+    pub fn check(self, change: MemberChange) -> Result<MemberRequest, Fault> {
         request(change, self.wait_ms, self.force.as_deref())
     }
 }
@@ -406,15 +407,15 @@ impl EndHoldOffBody {
     /// Checks the field.
     ///
     /// # Errors
-    /// The name of the field if it is wrong.
-    pub fn check(self) -> Result<MemberRequest, &'static str> {
+    /// The field that is wrong.
+    pub fn check(self) -> Result<MemberRequest, Fault> {
         request(MemberChange::EndHoldOff, None, Some(&self.force))
     }
 }
 
-fn request(change: MemberChange, wait_ms: Option<u64>, force: Option<&str>) -> Result<MemberRequest, &'static str> {
-    let wait_ms = at_most(WAIT_MS_MAX, wait_ms).ok_or("wait_ms")?;
-    let force = force.map(|id| id.to_ascii_lowercase().parse()).transpose().map_err(|_| "force")?;
+fn request(change: MemberChange, wait_ms: Option<u64>, force: Option<&str>) -> Result<MemberRequest, Fault> {
+    let wait_ms = at_most(WAIT_MS_MAX, wait_ms).ok_or(Fault::Field("wait_ms"))?;
+    let force = force.map(|id| id.to_ascii_lowercase().parse()).transpose().map_err(|_| Fault::Field("force"))?;
     Ok(MemberRequest { change, if_match: None, wait_ms, force })
 }
 
@@ -427,10 +428,10 @@ fn node_id(id: NodeId) -> Option<NodeId> {
     Some(id).filter(|id| (1..=NODE_ID_MAX).contains(id))
 }
 
-fn check_addresses(peer: &str, api: &str) -> Result<(), &'static str> {
+fn check_addresses(peer: &str, api: &str) -> Result<(), Fault> {
     match () {
-        () if !is_address(peer) => Err("peer"),
-        () if !is_address(api) || api == peer => Err("api"),
+        () if !is_address(peer) => Err(Fault::Field("peer")),
+        () if !is_address(api) || api == peer => Err(Fault::Field("api")),
         () => Ok(()),
     }
 }

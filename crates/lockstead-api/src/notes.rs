@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::jobs::PauseBody;
 use crate::locks::{lock, reason, rfc3339};
+use crate::read::Fault;
 
 /// The longest pause that ends by itself, in milliseconds: ten years.
 pub(crate) const PAUSE_MS_MAX: u64 = 3_650 * 86_400_000;
@@ -36,10 +37,10 @@ impl PauseLockBody {
     /// Checks the fields against their limits.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<(LockKey, NoteChange), &'static str> {
+    /// The field that is wrong.
+    pub fn check(self) -> Result<(LockKey, NoteChange), Fault> {
         if self.for_ms.is_some_and(|ms| !(1..=PAUSE_MS_MAX).contains(&ms)) {
-            return Err("for_ms");
+            return Err(Fault::Field("for_ms"));
         }
         Ok((lock(&self.name)?, NoteChange::Pause(reason(&self.reason)?, self.for_ms)))
     }
@@ -63,10 +64,10 @@ impl ResetSequenceBody {
     /// Checks the fields against their limits.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<(LockKey, NoteChange), &'static str> {
+    /// The field that is wrong.
+    pub fn check(self) -> Result<(LockKey, NoteChange), Fault> {
         if !(1..=FENCE_MAX.0).contains(&self.fence) {
-            return Err("fence");
+            return Err(Fault::Field("fence"));
         }
         Ok((lock(&self.name)?, NoteChange::ResetSequence(Fence(self.fence))))
     }

@@ -10,6 +10,7 @@ use crate::holders::names_of;
 use crate::insight::Blocker;
 use crate::jobs::PauseBody;
 use crate::locks::{lock, reason};
+use crate::read::Fault;
 
 /// Breaks a lock: its holder can't renew it any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -35,11 +36,13 @@ impl BreakBody {
     /// Checks the fields against their limits.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self) -> Result<Break, &'static str> {
+    /// The field that is wrong.
+    pub fn check(self) -> Result<Break, Fault> {
         Ok(Break {
             lock: lock(&self.name)?,
-            fence: Some(Fence(self.fence)).filter(|fence| (Fence(1)..=FENCE_MAX).contains(fence)).ok_or("fence")?,
+            fence: Some(Fence(self.fence))
+                .filter(|fence| (Fence(1)..=FENCE_MAX).contains(fence))
+                .ok_or(Fault::Field("fence"))?,
             reason: reason(&self.reason)?,
             holder_is_dead: self.holder_is_dead,
         })

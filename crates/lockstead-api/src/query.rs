@@ -308,7 +308,10 @@ impl TerraformQuery {
     pub fn ttl(&self, ttl_ms_max: u64) -> Result<Ttl, ErrorBody> {
         Ttl::from_request(Some(self.ttl_ms.try_into().unwrap_or(i64::MAX)), ttl_ms_max).map_err(|_| {
             let allowed = format!("at most {ttl_ms_max} (--ttl-max-ms), not {}", self.ttl_ms);
-            ErrorBody::field(ErrorCode::InvalidTtl, "ttl_ms", allowed)
+            let mut body = ErrorBody::field(ErrorCode::InvalidTtl, "ttl_ms", allowed);
+            body.error.min = Some(Ttl::MIN_MS);
+            body.error.max = Some(ttl_ms_max);
+            body
         })
     }
 }
@@ -449,7 +452,7 @@ fn number(
     default: Option<u64>,
 ) -> Result<u64, ErrorBody> {
     let number = text.map_or(default, |text| text.parse().ok().filter(|number| allowed.contains(number)));
-    number.ok_or_else(|| wrong(field, format!("an integer from {} to {}", allowed.start(), allowed.end())))
+    number.ok_or_else(|| ErrorBody::integer(ErrorCode::InvalidField, field, allowed, ""))
 }
 
 fn wrong(field: &str, allowed: impl Into<String>) -> ErrorBody {

@@ -19,15 +19,41 @@ use crate::{
 
 const SEND_THE_TOKEN: &str = "send the grant's token, the string in the field `token` of the acquire's response";
 
-/// Reads a body, and has `check` make of it what the server works with; `check` names the field that is wrong, if one
-/// is. An empty body counts as `{}`, `null` as a missing field. `ttl_ms_max` is the longest TTL that the server grants.
+/// The reason why a check refuses a body. [`parse`] turns it into an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the message of each rule says what it is")]
+pub enum Fault {
+    /// This field has a value that it may never have.
+    Field(&'static str),
+    Conflict {
+        field: &'static str,
+        other: &'static str,
+    },
+    NamesTooLarge(&'static str),
+    NoName,
+    NoSchedule,
+    NoScopes,
+    LongWaitForNames,
+    WaitInBatch,
+    UnlessDoneOfSharedLock,
+    ScheduleWithOtherTerms,
+    SequenceOfManyNames,
+    ExitCodeOfSuccess,
+    ContinuedWithoutId,
+    TtlWithoutStep,
+    UseNumberWithoutRelease,
+    SeveralStepChanges,
+}
+
+/// Reads a body, and has `check` make of it what the server works with. An empty body counts as `{}`, and `null` as a
+/// missing field. `ttl_ms_max` is the longest TTL that the server grants.
 ///
 /// # Errors
 /// What is wrong, as the body of a 400.
 pub fn parse<B: DeserializeOwned, T>(
     body: &[u8],
     ttl_ms_max: u64,
-    check: impl FnOnce(B) -> Result<T, &'static str>,
+    check: impl FnOnce(B) -> Result<T, Fault>,
 ) -> Result<T, ErrorBody> {
     let body = if body.trim_ascii().is_empty() { b"{}" } else { body };
     // To serde an array would do as well.
@@ -35,7 +61,7 @@ pub fn parse<B: DeserializeOwned, T>(
         return Err(not_json("it does not begin with {"));
     }
     let read = serde_json::from_slice(body).map_err(|error| explain::<B>(body, &error, ttl_ms_max))?;
-    check(read).map_err(|fault| broken_rule(fault).unwrap_or_else(|| wrong(fault, ttl_ms_max)))
+    check(read).map_err(|fault| refuse(fault, ttl_ms_max))
 }
 
 fn not_json(why: &str) -> ErrorBody {
@@ -72,56 +98,38 @@ fn missing(field: &str, ttl_ms_max: u64) -> ErrorBody {
     body
 }
 
-/// The error of a rule that depends on more than one field; `None` if `fault` names a field.
-fn broken_rule(fault: &str) -> Option<ErrorBody> {
-    if let Some((field @ ("any_of" | "sequence" | "no_locks_max"), other)) = fault.split_once(" with ") {
-        return Some(ErrorBody::field(ErrorCode::InvalidField, field, format!("given without {other}")));
-    }
-    if let Some(field) = fault.strip_prefix("bytes of ") {
-        let mut body =
-            ErrorBody::field(ErrorCode::TooLarge, field, format!("at most {NAMES_BYTES_MAX} bytes together"));
-        body.error.limit = Some(NAMES_BYTES_MAX as u64);
-        return Some(body);
-    }
-    Some(match fault {
-        "no name" => missing("name", 0),
-        "wait_ms of names" => {
-            let allowed = format!("an integer from 0 to {NAMES_WAIT_MS_MAX} (milliseconds) for several locks at once");
-            ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", allowed)
+fn refuse(fault: Fault, ttl_ms_max: u64) -> ErrorBody {
+    let invalid = |field, allowed: &str| ErrorBody::field(ErrorCode::InvalidField, field, allowed);
+    match fault {
+        Fault::Field(field) => wrong(field, ttl_ms_max),
+        Fault::Conflict { field, other } => invalid(field, &format!("given without {other}")),
+        Fault::NamesTooLarge(field) => {
+            let mut body =
+                ErrorBody::field(ErrorCode::TooLarge, field, format!("at most {NAMES_BYTES_MAX} bytes together"));
+            body.error.limit = Some(NAMES_BYTES_MAX as u64);
+            body
         }
-        "unless_done of a shared lock" => {
-            ErrorBody::field(ErrorCode::InvalidField, "unless_done", "false for a shared lock or a semaphore")
+        Fault::NoName => missing("name", ttl_ms_max),
+        Fault::NoSchedule => invalid("schedule", "given if zone or at is"),
+        Fault::NoScopes => invalid("allow", "at least one scope. To take all scopes away, use `lockstead key revoke`"),
+        Fault::LongWaitForNames => {
+            let note = " (milliseconds) for several locks at once";
+            ErrorBody::integer(ErrorCode::InvalidWait, "wait_ms", 0..=NAMES_WAIT_MS_MAX, note)
         }
-        "schedule with other terms" => {
-            let allowed = "given only for one exclusive lock, and without owner and unless_done";
-            ErrorBody::field(ErrorCode::InvalidField, "schedule", allowed)
+        Fault::WaitInBatch => ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", "0 in a batch"),
+        Fault::UnlessDoneOfSharedLock => invalid("unless_done", "false for a shared lock or a semaphore"),
+        Fault::ScheduleWithOtherTerms => {
+            invalid("schedule", "given only for one exclusive lock, and without owner and unless_done")
         }
-        "sequence of many names" => ErrorBody::field(
-            ErrorCode::InvalidField,
-            "sequence",
-            format!("given with at most {SEQUENCE_NAMES_MAX} names"),
-        ),
-        "wait_ms of a batch" => ErrorBody::field(ErrorCode::InvalidWait, "wait_ms", "0 in a batch"),
-        "exit_code of a success" => {
-            ErrorBody::field(ErrorCode::InvalidField, "exit_code", r#"given only with the result "failed""#)
-        }
-        "continued without an id" => {
-            ErrorBody::field(ErrorCode::InvalidField, "continued", "true only with a request_id")
-        }
-        "ttl_ms without a step" => ErrorBody::field(ErrorCode::InvalidTtl, "ttl_ms", "given only with begin or renew"),
-        "use_number without a release" => {
-            ErrorBody::field(ErrorCode::InvalidField, "use_number", "given only with release")
-        }
-        "several changes of steps" => {
+        Fault::SequenceOfManyNames => invalid("sequence", &format!("given with at most {SEQUENCE_NAMES_MAX} names")),
+        Fault::ExitCodeOfSuccess => invalid("exit_code", r#"given only with the result "failed""#),
+        Fault::ContinuedWithoutId => invalid("continued", "true only with a request_id"),
+        Fault::TtlWithoutStep => ErrorBody::field(ErrorCode::InvalidTtl, "ttl_ms", "given only with begin or renew"),
+        Fault::UseNumberWithoutRelease => invalid("use_number", "given only with release"),
+        Fault::SeveralStepChanges => {
             ErrorBody::new(ErrorCode::InvalidField, "give at most one of begin, renew, end and release")
         }
-        "no scopes" => {
-            let allowed = "at least one scope. To take all scopes away, use `lockstead key revoke`";
-            ErrorBody::field(ErrorCode::InvalidField, "allow", allowed)
-        }
-        "no schedule" => ErrorBody::field(ErrorCode::InvalidField, "schedule", "given if zone or at is"),
-        _ => return None,
-    })
+    }
 }
 
 fn unknown_field(field: &str, text: &str) -> ErrorBody {
@@ -137,7 +145,30 @@ fn unknown_field(field: &str, text: &str) -> ErrorBody {
 
 /// The error of a field that is not what it may be.
 fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
-    let up_to = |max: u64| format!("an integer from 0 to {max} (milliseconds)");
+    const MS: &str = " (milliseconds)";
+    let integer = |code, range, note: &str| ErrorBody::integer(code, field, range, note);
+    match field {
+        "ttl_ms" => {
+            let note = format!(", or 0 or less for the default of {}{MS}", Ttl::DEFAULT.as_ms());
+            integer(ErrorCode::InvalidTtl, Ttl::MIN_MS..=ttl_ms_max, &note)
+        }
+        "wait_ms" => integer(ErrorCode::InvalidWait, 0..=WAIT_MS_MAX, MS),
+        "queued_ms" => integer(ErrorCode::InvalidQueued, 0..=QUEUED_MS_MAX, MS),
+        "delay_ms" => integer(ErrorCode::InvalidField, 0..=DELAY_MS_MAX, MS),
+        "overdue_after_ms" => integer(ErrorCode::InvalidField, 0..=OVERDUE_AFTER_MS_MAX, MS),
+        "for_ms" => integer(ErrorCode::InvalidField, 1..=PAUSE_MS_MAX, MS),
+        "expires_in_ms" => integer(ErrorCode::InvalidField, 1..=KEY_MS_MAX, MS),
+        "overlap_ms" => integer(ErrorCode::InvalidField, 0..=KEY_MS_MAX, MS),
+        "limit" => integer(ErrorCode::InvalidField, 1..=LIMIT_MAX.into(), ", and given if permits is"),
+        "exit_code" => integer(ErrorCode::InvalidField, 0..=255, ""),
+        "fence" | "except_fence" | "release" => integer(ErrorCode::InvalidField, 1..=FENCE_MAX.0, ""),
+        "sequence" | "use_number" => integer(ErrorCode::InvalidField, 0..=FENCE_MAX.0, ""),
+        "id" | "to" => integer(ErrorCode::InvalidField, 1..=NODE_ID_MAX, ""),
+        _ => wrong_without_range(field),
+    }
+}
+
+fn wrong_without_range(field: &str) -> ErrorBody {
     let (code, allowed) = match field {
         "name" => (ErrorCode::InvalidName, LockName::ALLOWED.to_owned()),
         "names" => {
@@ -149,36 +180,18 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
         "mode" => {
             (ErrorCode::InvalidField, r#""exclusive" or "shared", and not given with permits or limit"#.to_owned())
         }
-        "limit" => (ErrorCode::InvalidField, format!("an integer from 1 to {LIMIT_MAX}, and given if permits is")),
         "operations" => (ErrorCode::InvalidField, OPERATIONS.to_owned()),
         "schedule" => (ErrorCode::InvalidField, format!("a cron expression of {}", CronExpression::ALLOWED)),
         "zone" => (ErrorCode::InvalidField, "the IANA name of a time zone, such as Europe/Berlin".to_owned()),
         "at" => (ErrorCode::InvalidField, "a time in RFC 3339, from 1970 on".to_owned()),
         "result" => (ErrorCode::InvalidField, r#""done", "failed" or "timed_out""#.to_owned()),
-        "exit_code" => (ErrorCode::InvalidField, "an integer from 0 to 255".to_owned()),
         "zone_rule" => (ErrorCode::InvalidField, "a POSIX time zone rule, such as JST-9".to_owned()),
-        "overdue_after_ms" => (ErrorCode::InvalidField, up_to(OVERDUE_AFTER_MS_MAX)),
         "permits" => (ErrorCode::InvalidField, "an integer from 1 to limit".to_owned()),
         "token" => (ErrorCode::InvalidToken, "a string; only a renewal can have an owner instead".to_owned()),
         "owner" => (ErrorCode::InvalidOwner, OwnerName::ALLOWED.to_owned()),
         "request_id" => (ErrorCode::InvalidRequestId, RequestId::ALLOWED.to_owned()),
         "metadata" => (ErrorCode::InvalidMetadata, Metadata::ALLOWED.to_owned()),
-        "ttl_ms" => {
-            let (min, default) = (Ttl::MIN_MS, Ttl::DEFAULT.as_ms());
-            let allowed = format!(
-                "an integer from {min} to {ttl_ms_max}, or 0 or less for the default of {default} (milliseconds)"
-            );
-            (ErrorCode::InvalidTtl, allowed)
-        }
-        "wait_ms" => (ErrorCode::InvalidWait, up_to(WAIT_MS_MAX)),
-        "queued_ms" => (ErrorCode::InvalidQueued, up_to(QUEUED_MS_MAX)),
-        "delay_ms" => (ErrorCode::InvalidField, up_to(DELAY_MS_MAX)),
         "begin" | "renew" | "end" => (ErrorCode::InvalidField, "a step ID: 32 random lower-case hex digits".to_owned()),
-        "fence" | "except_fence" | "release" => {
-            (ErrorCode::InvalidField, format!("an integer from 1 to {}", FENCE_MAX.0))
-        }
-        "sequence" | "use_number" => (ErrorCode::InvalidField, format!("an integer from 0 to {}", FENCE_MAX.0)),
-        "for_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {PAUSE_MS_MAX} (milliseconds)")),
         "reason" => (ErrorCode::InvalidField, format!("{}, and not blank", BreakReason::ALLOWED)),
         "holder_is_dead" | "done" | "unless_done" | "continued" | "new_use" | "no_locks_max" => {
             (ErrorCode::InvalidField, "true or false".to_owned())
@@ -193,10 +206,7 @@ fn wrong(field: &str, ttl_ms_max: u64) -> ErrorBody {
             (ErrorCode::InvalidField, allowed)
         }
         "sha256" => (ErrorCode::InvalidField, "the SHA-256 of the key's secret, 64 hex digits".to_owned()),
-        "expires_in_ms" => (ErrorCode::InvalidField, format!("an integer from 1 to {KEY_MS_MAX} (milliseconds)")),
-        "overlap_ms" => (ErrorCode::InvalidField, up_to(KEY_MS_MAX)),
         "locks_max" | "revision" => (ErrorCode::InvalidField, "an integer from 1".to_owned()),
-        "id" | "to" => (ErrorCode::InvalidField, format!("an integer from 1 to {NODE_ID_MAX}")),
         "peer" | "api" => (ErrorCode::InvalidField, ADDRESS.to_owned()),
         "force" => (ErrorCode::InvalidField, "the id of the cluster, 32 hex digits".to_owned()),
         _ => (ErrorCode::InvalidField, "of another kind".to_owned()),

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::locks::{Secret, at_most, lock, owner};
+use crate::read::Fault;
 
 /// Changes an owner's hold. Give at most one of `begin`, `renew`, `end` and `release`. Without any, the call only reports the
 /// hold.
@@ -62,26 +63,26 @@ impl StepBody {
     /// Checks the fields against their limits.
     ///
     /// # Errors
-    /// The name of the field that is wrong.
-    pub fn check(self, ttl_ms_max: u64) -> Result<(LockKey, OwnerName, StepChange), &'static str> {
-        let id = |text: Secret, field| Token::parse(text.as_str()).map(StepId).ok_or(field);
+    /// The field that is wrong.
+    pub fn check(self, ttl_ms_max: u64) -> Result<(LockKey, OwnerName, StepChange), Fault> {
+        let id = |text: Secret, field| Token::parse(text.as_str()).map(StepId).ok_or(Fault::Field(field));
         let ttl = self.ttl_ms.map(|ttl_ms| Ttl::from_request(Some(ttl_ms), ttl_ms_max)).transpose();
-        let ttl = ttl.map_err(|_| "ttl_ms")?;
+        let ttl = ttl.map_err(|_| Fault::Field("ttl_ms"))?;
         if self.use_number.is_some() && self.release.is_none() {
-            return Err("use_number without a release");
+            return Err(Fault::UseNumberWithoutRelease);
         }
-        let use_number = at_most(FENCE_MAX.0, self.use_number).ok_or("use_number")?;
+        let use_number = at_most(FENCE_MAX.0, self.use_number).ok_or(Fault::Field("use_number"))?;
         let change = match (self.begin, self.renew, self.end, self.release) {
             (Some(begin), None, None, None) => StepChange::Begin(id(begin, "begin")?, ttl),
             (None, Some(renew), None, None) => StepChange::Renew(id(renew, "renew")?, ttl),
-            (None, None, ..) if ttl.is_some() => return Err("ttl_ms without a step"),
+            (None, None, ..) if ttl.is_some() => return Err(Fault::TtlWithoutStep),
             (None, None, Some(end), None) => StepChange::End(id(end, "end")?),
             (None, None, None, Some(fence)) if (1..=FENCE_MAX.0).contains(&fence) => {
                 StepChange::Release(Fence(fence), use_number)
             }
-            (None, None, None, Some(_)) => return Err("release"),
+            (None, None, None, Some(_)) => return Err(Fault::Field("release")),
             (None, None, None, None) => StepChange::Find,
-            _ => return Err("several changes of steps"),
+            _ => return Err(Fault::SeveralStepChanges),
         };
         Ok((lock(&self.name)?, owner(&self.owner)?, change))
     }

@@ -64,10 +64,8 @@ pub(crate) async fn keep<F: Future<Output = Result<RenewOutcome, CallError>>>(
     }
 }
 
-/// The node says "an integer from 100 to 86400000, or …".
 fn longest_ttl(refusal: &Refusal) -> Option<Duration> {
-    let (_, rest) = refusal.body.error.allowed.as_deref()?.split_once(" to ")?;
-    rest.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok().map(Duration::from_millis)
+    refusal.body.error.max.map(Duration::from_millis)
 }
 
 fn too_long(mut refusal: Refusal, length: Duration) -> CallError {

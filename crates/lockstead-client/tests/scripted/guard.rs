@@ -11,8 +11,7 @@ use crate::{HELD, client};
 const GRANT: &str = r#"{"name":"l","token":"000102030405060708090a0b0c0d0e0f","fence":7,"ttl_ms":4000,"expires_in_ms":4000,"waited_ms":0,"renewed":false}"#;
 const RENEWAL: &str = r#"{"name":"l","fence":7,"ttl_ms":4000,"expires_in_ms":4000}"#;
 const RELEASED: &str = r#"{"name":"l"}"#;
-const TOO_LONG: &str =
-    r#"{"error":{"code":"invalid_ttl","message":"m","allowed":"an integer from 100 to 60000, or 0 or less"}}"#;
+const TOO_LONG: &str = r#"{"error":{"code":"invalid_ttl","message":"m","min":100,"max":60000}}"#;
 
 /// A node that grants, answers the steps after that, and releases.
 async fn granting(steps: Vec<Step>) -> FakeNode {

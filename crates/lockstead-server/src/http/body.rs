@@ -4,7 +4,7 @@ use axum::body::{Bytes, HttpBody};
 use axum::extract::Request;
 use axum::http::Uri;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use lockstead_api::{ErrorBody, ErrorCode, parse};
+use lockstead_api::{ErrorBody, ErrorCode, Fault, parse};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
@@ -14,7 +14,7 @@ use crate::config::ServerConfig;
 pub(super) async fn read<B: DeserializeOwned, T>(
     config: &ServerConfig,
     request: Request,
-    check: impl FnOnce(B) -> Result<T, &'static str>,
+    check: impl FnOnce(B) -> Result<T, Fault>,
 ) -> Result<T, ErrorBody> {
     refuse_query(request.uri())?;
     parse(&bytes_of(config, request).await?, config.ttl_ms_max, check)

@@ -7,8 +7,8 @@ use axum::extract::{Request, State};
 use axum::http::Method;
 use axum::routing::{get, post};
 use lockstead_api::{
-    CallerAnswer, ErrorBody, ErrorCode, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody, REVOKE_KEY_PATH,
-    ROTATE_KEY_PATH, RevokeKeyBody, RotateKeyBody, SET_KEY_PATH, SetKey, SetKeyBody, WHOAMI_PATH,
+    CallerAnswer, ErrorBody, ErrorCode, Fault, KEYS_PATH, KeyAnswer, KeysAnswer, NEW_KEY_PATH, NewKeyBody,
+    REVOKE_KEY_PATH, ROTATE_KEY_PATH, RevokeKeyBody, RotateKeyBody, SET_KEY_PATH, SetKey, SetKeyBody, WHOAMI_PATH,
 };
 use lockstead_core::{Caller, Denied, Key, KeyAction, KeyChange, KeyName, KeyRefusal, Op, Target};
 use serde::de::DeserializeOwned;
@@ -112,7 +112,7 @@ async fn change<N: Locks, B: DeserializeOwned>(
     request: Request,
 ) -> HttpResult
 where
-    KeyChange: TryFrom<B, Error = &'static str>,
+    KeyChange: TryFrom<B, Error = Fault>,
 {
     let change = read(&shared.config, request, |body: B| KeyChange::try_from(body)).await?;
     object.set(audited(&change));

@@ -10,9 +10,9 @@ use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, post, put};
 use lockstead_api::{
-    AddMemberBody, AddressesBody, DEMOTE_PATH, EndHoldOffBody, ErrorBody, ErrorCode, HOLD_OFF_END_PATH, LEADER_PATH,
-    LeaderBody, MEMBER_PATH, MEMBERS_PATH, MemberAnswer, MemberChange, MemberRequest, MembershipId, PROMOTE_PATH,
-    TermsBody, parse_if_match, parse_member_id,
+    AddMemberBody, AddressesBody, DEMOTE_PATH, EndHoldOffBody, ErrorBody, ErrorCode, Fault, HOLD_OFF_END_PATH,
+    LEADER_PATH, LeaderBody, MEMBER_PATH, MEMBERS_PATH, MemberAnswer, MemberChange, MemberRequest, MembershipId,
+    PROMOTE_PATH, TermsBody, parse_if_match, parse_member_id,
 };
 use lockstead_core::{Caller, NodeId, Target, Verb};
 use serde::de::DeserializeOwned;
@@ -130,7 +130,7 @@ async fn change<N: Node, B: DeserializeOwned>(
     shared: &Shared<N>,
     Extension(by): Extension<Caller>,
     request: Request,
-    check: impl FnOnce(B) -> Result<MemberRequest, &'static str>,
+    check: impl FnOnce(B) -> Result<MemberRequest, Fault>,
 ) -> HttpResult {
     let if_match = if_match(request.headers())?;
     let request = MemberRequest { if_match, ..read(&shared.config, request, check).await? };
