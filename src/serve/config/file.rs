@@ -11,14 +11,12 @@ const FILE_BYTES_MAX: u64 = 1_024 * 1_024;
 
 pub(super) fn read(file: &Path) -> Result<String, String> {
     let bytes = read_file(file, FILE_BYTES_MAX).map_err(|error| error.to_string())?;
-    // In UTF-16, every ASCII character has a zero byte.
-    if matches!(bytes[..], [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, ..] | [_, 0, ..]) {
-        return Err("it is in UTF-16: save it as UTF-8".to_owned());
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    let is_no_text = |letter| letter == '\0' || (is_malformed && letter == char::REPLACEMENT_CHARACTER);
+    match text.lines().position(|line| line.contains(is_no_text)) {
+        Some(index) => Err(format!("line {}: it is not in UTF-8: save the file as UTF-8", index + 1)),
+        None => Ok(text.into_owned()),
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        format!("line {}: it is not in UTF-8: save the file as UTF-8", valid.split(|byte| *byte == b'\n').count())
-    })
 }
 
 pub(super) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {

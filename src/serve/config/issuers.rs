@@ -26,8 +26,7 @@ pub(super) fn of(options: &ServeOptions) -> Result<Issuers, String> {
 }
 
 fn in_text(text: &str, folder: &Path) -> Result<Issuers, String> {
-    let has_single_brackets =
-        text.lines().any(|line| line.trim_start_matches([' ', '\u{FEFF}']).starts_with("[issuer]"));
+    let has_single_brackets = text.lines().any(|line| line.trim_start().starts_with("[issuer]"));
     let hint = if has_single_brackets { ". Begin each entry with [[issuer]], in double brackets" } else { "" };
     Issuers::new(parse::<IssuersFile>(text).map_err(|why| why + hint)?.issuer, folder)
 }

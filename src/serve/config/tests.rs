@@ -91,9 +91,13 @@ fn a_file_in_another_encoding_is_named_as_such() {
         std::fs::write(file.path(), bytes).unwrap();
         check_refused(&["--config", file.path().to_str().unwrap()], &[expected]);
     };
-    for text in ["\u{FEFF}tick_ms = 70", "tick_ms = 70"] {
-        check(text.encode_utf16().flat_map(u16::to_le_bytes).collect(), "it is in UTF-16");
-        check(text.encode_utf16().flat_map(u16::to_be_bytes).collect(), "it is in UTF-16");
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        check("tick_ms = 70".encode_utf16().flat_map(unit).collect(), "line 1: it is not in UTF-8");
+        // With a byte order mark, the file is read.
+        check(
+            "\u{FEFF}# Z\u{FC}rich\r\ntick_ms 70".encode_utf16().flat_map(unit).collect(),
+            "line 2: key with no value",
+        );
     }
     check(b"tick_ms = 70\n# Z\xFCrich".to_vec(), "line 2: it is not in UTF-8");
 }

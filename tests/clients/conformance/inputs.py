@@ -126,11 +126,23 @@ def a_ca_that_was_saved_on_windows_is_trusted_alone_and_in_a_bundle(t):
 def a_ca_file_in_utf16_works_or_is_an_error_that_names_it(t):
     file = t.file("ca.pem", t.secured.certificates.ca.read_text().encode("utf-16"))
     environment = trusting(t) | {"LOCKSTEAD_CA": str(file)}
-    if t.language in ("cli", "java", "node", "rust"):
+    if t.language in ("cli", "rust"):
         expect(t.client(t.secured.endpoints, **environment)("acquire", name=t.lock()), token=TOKEN)
     else:
         said = t.last_words_without_client(t.secured.endpoints, **environment)
-        expect({"said": said}, said=containing(str(file).lower()))
+        expect({"said": said, "cause": said}, said=containing(str(file).lower()), cause=containing("utf-8"))
+
+
+@case
+def a_key_file_in_utf16_works_or_is_an_error_that_names_it(t):
+    key = trusting(t)["LOCKSTEAD_KEY"]
+    file = t.file("key", f"{key}\r\n".encode("utf-16"))
+    environment = trusting(t, key="") | {"LOCKSTEAD_KEY_FILE": str(file)}
+    if t.language in ("cli", "rust"):
+        expect(t.client(t.secured.endpoints, **environment)("acquire", name=t.lock()), token=TOKEN)
+    else:
+        said = t.last_words_without_client(t.secured.endpoints, **environment)
+        expect({"said": said, "cause": said}, said=containing(str(file).lower()), cause=containing("utf-8"))
 
 
 @case

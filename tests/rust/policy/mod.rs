@@ -43,7 +43,7 @@ const DIRECTIONS: [(&str, &[&str]); 11] = [
 ];
 
 /// All that the pure crate is built on.
-const CORE_DEPENDENCIES: [&str; 4] = ["bincode", "hashbrown", "serde", "thiserror"];
+const CORE_DEPENDENCIES: [&str; 5] = ["bincode", "encoding_rs", "hashbrown", "serde", "thiserror"];
 
 /// What only one crate may name.
 const ONLY_IN: [(&str, &str); 4] = [

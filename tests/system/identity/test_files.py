@@ -40,7 +40,7 @@ BAD: dict[str, tuple[str | bytes, str]] = {
     "an empty file": ("", "[[issuer]]"),
     "no TOML": (ENTRY + "require: yes\n", "line 7"),
     "typographic quotes": (having("claim", "“sub”"), "line 6"),
-    "UTF-16": (ENTRY.encode("utf-16"), "UTF-8"),
+    "UTF-16 without a byte order mark": (ENTRY.encode("utf-16-le"), "UTF-8"),
     "single brackets": (ENTRY.replace("[[issuer]]", "[issuer]"), "[[issuer]]"),
     "a misspelt table": (ENTRY.replace("[[issuer]]", "[[issuers]]"), "issuers"),
     "a misspelt field": (ENTRY + 'requires = { ref = "main" }\n', "requires"),

@@ -187,7 +187,8 @@ fn header(key: &[u8], source: &str) -> Result<HeaderValue, EndpointError> {
     let header = key.and_then(|key| HeaderValue::try_from(format!("Bearer {key}")).ok());
     let why = || {
         format!(
-            "a key begins with {KEY_PREFIX}, or with {JWT_PREFIX} if it is a JWT, and has no spaces or special letters"
+            "a key begins with {KEY_PREFIX}, or with {JWT_PREFIX} if it is a JWT, and has no spaces or special letters. \
+             Its file must be UTF-8"
         )
     };
     let mut header = header.ok_or_else(|| EndpointError { text: source.to_owned(), why: why() })?;

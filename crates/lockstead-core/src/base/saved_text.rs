@@ -1,11 +1,10 @@
-//! Tolerant decoding of certificate and key files, as editors, shells and templates save them.
+//! The text of certificate and key files, as editors and shells save them.
 //!
 //! The client, the replica and the command line all use this, so that they accept the same files. They open the file
 //! themselves and pass it in.
 
 use std::io::{self, Read};
 
-const DASHES: &str = "-----";
 /// The limit for a file of certificates. A bundle of all public CAs has less than 1 MiB.
 const PEM_BYTES_MAX: u64 = 16 << 20;
 
@@ -22,17 +21,9 @@ pub fn read_pem(file: impl Read) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// The text of a file in UTF-8 or UTF-16, without byte order marks. `cat` leaves those in the middle of a file, too.
+/// The text of a file in UTF-8, or in UTF-16 with a byte order mark. The mark is dropped.
 pub fn decode(bytes: &[u8]) -> String {
-    let utf16 = |unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    let text = match bytes {
-        [0xFF, 0xFE, ..] | [1..=0x7F, 0, ..] => utf16(u16::from_le_bytes),
-        [0xFE, 0xFF, ..] | [0, 1..=0x7F, ..] => utf16(u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
-    };
-    text.replace('\u{FEFF}', "")
+    encoding_rs::UTF_8.decode(bytes).0.into_owned()
 }
 
 /// Strips the whitespace and quotes around a value that was copied from a shell script, JSON or YAML.
@@ -40,39 +31,29 @@ pub fn unquoted(text: &str) -> &str {
     text.trim_matches(|letter: char| letter.is_whitespace() || matches!(letter, '"' | '\''))
 }
 
-/// A PEM file as strict parsers want it: not indented, and with each `BEGIN` and `END` on a line of its own.
+/// A PEM file with each `BEGIN` at the start of a line, because the parser skips any other block in silence.
 ///
 /// A block that is commented out stays so: it may be a CA that is no longer trusted.
 ///
 /// # Errors
-/// What to do about a file in a binary format.
+/// What to do about a file that the parser would read only in part, or not at all.
 pub fn pem(bytes: &[u8]) -> Result<String, &'static str> {
-    let text = decode(bytes);
-    if matches!(bytes, [0x30, 0x80..=0x83, ..]) && !text.contains(DASHES) {
-        return Err("it is DER or PKCS #12: convert it to PEM with `openssl x509`, `openssl pkey` or `openssl pkcs12`");
+    // `cat` leaves byte order marks in the middle of a bundle, and joins files that lack the last line break.
+    let text = decode(bytes).replace('\u{FEFF}', "").replace("----------BEGIN ", "-----\n-----BEGIN ");
+    if text.contains('\0') {
+        return Err("it must be PEM in UTF-8: save it as UTF-8, or convert DER and PKCS #12 with `openssl`");
     }
-    let mut lines = Vec::new();
-    for line in text.split(['\r', '\n']).map(unquoted).filter(|line| !line.is_empty()) {
-        if !line.strip_prefix(DASHES).is_some_and(is_boundary) {
-            lines.push(line.to_owned());
-            continue;
-        }
-        // Templates turn line breaks into spaces or `\n`, and `cat` joins files that lack the last one.
-        for part in line.replace("\\r", " ").replace("\\n", " ").split(DASHES) {
-            if is_boundary(part) {
-                lines.push(format!("{DASHES}{part}{DASHES}"));
-            } else if part.contains('#') {
-                break;
-            } else {
-                lines.extend(part.split_whitespace().map(str::to_owned));
-            }
-        }
+    let lines: Vec<&str> = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty()).collect();
+    if lines.iter().any(|line| hides_a_block(line)) {
+        return Err("each -----BEGIN must have a line of its own: remove quotes, and use real line breaks");
     }
     Ok(lines.join("\n") + "\n")
 }
 
-fn is_boundary(text: &str) -> bool {
-    text.starts_with("BEGIN ") || text.starts_with("END ")
+fn hides_a_block(line: &str) -> bool {
+    let Some((before, after)) = line.split_once("-----BEGIN ") else { return false };
+    let is_alone = before.is_empty() && after.split_once("-----").is_some_and(|(_, rest)| rest.is_empty());
+    !is_alone && !before.contains('#')
 }
 
 #[cfg(test)]
@@ -81,15 +62,19 @@ mod tests {
 
     const BLOCK: &str = "-----BEGIN PRIVATE KEY-----\nAAAA\nBB==\n-----END PRIVATE KEY-----\n";
 
+    fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(unit).collect()
+    }
+
     #[test]
     fn pem_is_the_same_however_it_was_saved() {
         let two = BLOCK.repeat(2);
-        let breaks = ["\n", "\r\n", "\r", "\n\n", " \t\n", "\n    ", "\n\u{A0}", " ", "\\n", "\\r\\n"];
-        let others = [format!("\u{FEFF}{BLOCK}").repeat(2), BLOCK.trim().repeat(2), format!("{two:?}")];
+        let breaks = ["\n", "\r\n", "\r", "\n\n", " \t\n", "\n    ", "\n\u{A0}"];
+        let others = [format!("\u{FEFF}{BLOCK}").repeat(2), format!("\u{FEFF}{}", BLOCK.trim()).repeat(2)];
         for text in breaks.map(|to| two.replace('\n', to)).into_iter().chain(others) {
-            let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-            for bytes in [text.clone().into_bytes(), little, big] {
+            let marked = format!("\u{FEFF}{text}");
+            for bytes in [text.clone().into_bytes(), utf16(&marked, u16::to_le_bytes), utf16(&marked, u16::to_be_bytes)]
+            {
                 assert_eq!(pem(&bytes).unwrap(), two, "{text:?}");
             }
         }
@@ -104,7 +89,18 @@ mod tests {
     }
 
     #[test]
-    fn a_binary_format_is_named() {
-        assert!(pem(&[0x30, 0x82, 1, 2]).unwrap_err().starts_with("it is DER"));
+    fn a_block_that_the_parser_would_skip_is_refused_alone_and_in_a_bundle() {
+        let check = |block: &[u8], cause: &str| {
+            for bytes in [block.to_vec(), [BLOCK.as_bytes(), block].concat(), [block, BLOCK.as_bytes()].concat()] {
+                assert!(pem(&bytes).unwrap_err().contains(cause), "{}", bytes.escape_ascii());
+            }
+        };
+        for text in
+            [format!("\"{BLOCK}\"\n"), format!("ca: {BLOCK}"), BLOCK.replace('\n', " "), BLOCK.replace('\n', "\\n")]
+        {
+            check(text.as_bytes(), "a line of its own");
+        }
+        check(&utf16(BLOCK, u16::to_le_bytes), "UTF-8");
+        check(&[0x30, 0x82, 1, 0], "DER");
     }
 }
