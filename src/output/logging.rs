@@ -44,8 +44,8 @@ pub(crate) fn start_for_a_node(format: LogFormat, filter: EnvFilter) {
 pub(crate) fn start_for_a_client() {
     // `exec` says by itself that its lock is lost, or that its schedule looks wrong.
     let filter = EnvFilter::new(
-        "warn,lockstead_client::guards::hold=off,lockstead_client::guards::renewer=off,\
-         lockstead_client::types::schedule=off",
+        "warn,lockstead_client::renewer::hold=off,lockstead_client::renewer::renewer=off,\
+         lockstead_client::guard::end=off,lockstead_client::protocol::schedule=off",
     );
     to_stderr(filter).without_time().with_target(false).with_writer(|| Wrapping).init();
 }

@@ -43,14 +43,14 @@ use std::time::{Duration, SystemTime};
 use lockstead_api::{JobBody, JobPage, Secret};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::calls::run_job::{JobError, JobRun};
-use crate::calls::watch::WatchEvent;
-use crate::host::log;
-use crate::tokens::own_holds::blocking_within_hold;
-use crate::tokens::standing::LostReason;
-use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, Unconfirmed};
-use crate::types::outcome::{Granted, Renewed};
-use crate::types::request::Wait;
+use crate::jobs::run::{JobError, JobRun};
+use crate::platform::log;
+use crate::protocol::error::{AcquireError, CallError, ReleaseError, RenewError, Unconfirmed};
+use crate::protocol::outcome::{Granted, Renewed};
+use crate::protocol::request::Wait;
+use crate::registry::caller_holds::blocking_within_hold;
+use crate::registry::status::LostReason;
+use crate::watch::watcher::WatchEvent;
 
 static RUNTIME: OnceLock<Runtime> = OnceLock::new();
 

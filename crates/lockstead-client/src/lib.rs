@@ -156,14 +156,19 @@ mod calls;
 
 mod acquire;
 mod admin;
+mod admission;
 pub mod blocking;
-mod guards;
-mod host;
-mod http;
+mod cleanup;
+mod guard;
+mod jobs;
+mod platform;
+mod protocol;
+mod registry;
+mod renewer;
+mod retry;
 mod route;
-mod tokens;
-mod tries;
-mod types;
+mod transport;
+mod watch;
 
 pub use admin::backup::Backup;
 pub use admin::keys::NewKey;
@@ -171,25 +176,25 @@ pub use calls::client::{Client, ClientConfig};
 #[cfg(unix)]
 pub use calls::files::directory_of;
 pub use calls::lock::Lock;
-pub use calls::run_job::{JobError, JobRun};
-pub use calls::watch::{EventKind, Watch, WatchEvent};
-pub use guards::guard::Guard;
-pub use host::clock::Moment;
-pub use host::endpoint::{Endpoint, EndpointError};
-#[cfg(windows)]
-pub use host::platform::directory_of;
-pub use host::zone::{host_zone, host_zone_rule};
-pub use http::credentials::{Credentials, Key};
+pub use guard::guard::Guard;
+pub use jobs::run::{JobError, JobRun};
 pub use lockstead_api as api;
 pub use lockstead_api::Secret;
-pub use tokens::standing::LostReason;
+pub use platform::clock::Moment;
+pub use platform::endpoint::{Endpoint, EndpointError};
+#[cfg(windows)]
+pub use platform::os::directory_of;
+pub use platform::zone::{host_zone, host_zone_rule};
 /// Another name of [`AcquireError`], which reads better inside [`JobError::NotAcquired`].
 #[doc(no_inline)]
-pub use types::error::AcquireError as NotAcquired;
-pub use types::error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError, Unconfirmed};
-pub use types::in_the_way::InTheWay;
-pub use types::lease::Lease;
-pub use types::outcome::{BreakOutcome, Granted, ReleaseOutcome, RenewOutcome, Renewed, Reply};
-pub use types::request::{Acquire, Claim, Freshness, Renew, Wait};
-pub use types::schedule::{AlreadyDone, JobInTheWay};
-pub use types::terms::AcquireTerms;
+pub use protocol::error::AcquireError as NotAcquired;
+pub use protocol::error::{AcquireError, CallError, Refusal, ReleaseError, RenewError, RunError, Unconfirmed};
+pub use protocol::in_the_way::InTheWay;
+pub use protocol::lease::Lease;
+pub use protocol::outcome::{BreakOutcome, Granted, ReleaseOutcome, RenewOutcome, Renewed, Reply};
+pub use protocol::request::{Acquire, Claim, Freshness, Renew, Wait};
+pub use protocol::schedule::{AlreadyDone, JobInTheWay};
+pub use protocol::terms::AcquireTerms;
+pub use registry::status::LostReason;
+pub use transport::credentials::{Credentials, Key};
+pub use watch::watcher::{EventKind, Watch, WatchEvent};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::host::endpoint::Endpoint;
+use crate::platform::endpoint::Endpoint;
 
 /// How long a node that has failed is asked after the others, even if it is the leader. Any node forwards, so nothing
 /// is lost.

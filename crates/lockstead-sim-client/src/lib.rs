@@ -1,4 +1,4 @@
-//! The source of `lockstead-client`, built a second time with another `host` folder, for `lockstead-sim`.
+//! The source of `lockstead-client`, built a second time with another `platform` folder, for `lockstead-sim`.
 //!
 //! So the simulator runs the client's own code, while the published crate has no hook for it.
 
@@ -6,31 +6,37 @@
 #![cfg(not(test))]
 #![expect(dead_code, unreachable_pub, reason = "the simulator makes only some of the client's calls")]
 
-mod host;
+mod platform;
 
 #[path = "../../lockstead-client/src/acquire/mod.rs"]
 mod acquire;
+#[path = "../../lockstead-client/src/admission/mod.rs"]
+mod admission;
 #[path = "../../lockstead-client/src/calls/mod.rs"]
 mod calls;
-#[path = "../../lockstead-client/src/guards/mod.rs"]
-mod guards;
-#[path = "../../lockstead-client/src/http/mod.rs"]
-mod http;
+#[path = "../../lockstead-client/src/cleanup/mod.rs"]
+mod cleanup;
+#[path = "../../lockstead-client/src/guard/mod.rs"]
+mod guard;
+#[path = "../../lockstead-client/src/protocol/mod.rs"]
+mod protocol;
+#[path = "../../lockstead-client/src/registry/mod.rs"]
+mod registry;
+#[path = "../../lockstead-client/src/renewer/mod.rs"]
+mod renewer;
+#[path = "../../lockstead-client/src/retry/mod.rs"]
+mod retry;
 #[path = "../../lockstead-client/src/route.rs"]
 mod route;
-#[path = "../../lockstead-client/src/tokens/mod.rs"]
-mod tokens;
-#[path = "../../lockstead-client/src/tries/mod.rs"]
-mod tries;
-#[path = "../../lockstead-client/src/types/mod.rs"]
-mod types;
+#[path = "../../lockstead-client/src/transport/mod.rs"]
+mod transport;
 
 pub use calls::client::{Client, ClientConfig};
 pub use calls::lock::Lock;
-pub use guards::guard::Guard;
-pub use host::connect::Socket;
-pub use host::endpoint::Endpoint;
-pub use host::process::{Machine, Process};
-pub use tokens::standing::LostReason;
-pub use types::error::{AcquireError, CallError, ReleaseError, RenewError};
-pub use types::lease::Lease;
+pub use guard::guard::Guard;
+pub use platform::connect::Socket;
+pub use platform::endpoint::Endpoint;
+pub use platform::process::{Machine, Process};
+pub use protocol::error::{AcquireError, CallError, ReleaseError, RenewError};
+pub use protocol::lease::Lease;
+pub use registry::status::LostReason;

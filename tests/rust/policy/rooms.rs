@@ -40,8 +40,23 @@ const ROOMS: &[&str] = &[
 ];
 
 /// The same for the client.
-const CLIENT_ROOMS: [&str; 10] =
-    ["host", "types", "route", "http", "tries", "tokens", "acquire", "guards", "calls", "admin"];
+const CLIENT_ROOMS: &[&str] = &[
+    "platform",
+    "protocol",
+    "route",
+    "transport",
+    "retry",
+    "cleanup",
+    "registry",
+    "admission",
+    "acquire",
+    "renewer",
+    "guard",
+    "calls",
+    "jobs",
+    "watch",
+    "admin",
+];
 
 /// Calls that go past the host. The order of a hash map differs from run to run, so it is entropy too.
 const PAST_THE_HOST: &[&str] = &[
@@ -148,7 +163,7 @@ fn paths_in<'a>(line: &'a str, module: &[&'a str]) -> Vec<Vec<&'a str>> {
 
 #[test]
 fn a_room_names_only_the_rooms_below_it() {
-    assert_eq!(upwards(CLIENT, &CLIENT_ROOMS), [].into());
+    assert_eq!(upwards(CLIENT, CLIENT_ROOMS), [].into());
     // The host hands out the log's storage, whose interface is written in the terms of the store.
     assert_eq!(upwards(RAFT, ROOMS), ["host/mod.rs names storage/store".to_owned()].into());
 }
@@ -205,7 +220,8 @@ fn only_the_formats_of_the_transport_build_or_match_its_twins() {
 /// Otherwise the programs of the simulator would share it, even across seeds.
 #[test]
 fn each_static_of_the_client_has_a_value_for_each_process() {
-    let simulated = files(CLIENT).into_iter().filter(|(name, _)| !name.starts_with("host/") && name != "blocking.rs");
+    let simulated =
+        files(CLIENT).into_iter().filter(|(name, _)| !name.starts_with("platform/") && name != "blocking.rs");
     for (name, text) in simulated {
         for (number, line) in code_lines(&text).filter(|(_, line)| line.split(' ').any(|word| word == "static")) {
             let is_task_local = !line.contains('=');

@@ -16,15 +16,15 @@ use lockstead_core::units::in_words;
 use tokio::time::{Instant, sleep};
 
 use crate::calls::client::Client;
-use crate::host::endpoint::Endpoint;
-use crate::http::exchange::{ANSWER_GRACE, Call, Connection, Response, Sending};
-use crate::tries::backoff::Backoff;
-use crate::tries::failures::{Failure, Failures};
-use crate::tries::json::{of_a_read, plan, refusal};
-use crate::tries::verdict::failure_in;
-use crate::types::error::CallError;
-use crate::types::outcome::Reply;
-use crate::types::request::unsigned_ms;
+use crate::platform::endpoint::Endpoint;
+use crate::protocol::error::CallError;
+use crate::protocol::outcome::Reply;
+use crate::protocol::request::unsigned_ms;
+use crate::retry::backoff::Backoff;
+use crate::retry::failures::{Failure, Failures};
+use crate::retry::json::{of_a_read, plan, refusal};
+use crate::retry::verdict::failure_in;
+use crate::transport::exchange::{ANSWER_GRACE, Call, Connection, Response, Sending};
 
 /// How long a node may take to send its view. It answers without asking other nodes.
 const VIEW_TIME_MAX: Duration = Duration::from_secs(3);

@@ -9,10 +9,10 @@ use lockstead_api::{
 use lockstead_core::KeyHash;
 
 use crate::calls::client::Client;
-use crate::host::random;
-use crate::types::error::CallError;
-use crate::types::outcome::Reply;
-use crate::types::request::unsigned_ms;
+use crate::platform::random;
+use crate::protocol::error::CallError;
+use crate::protocol::outcome::Reply;
+use crate::protocol::request::unsigned_ms;
 
 /// A key to be made.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

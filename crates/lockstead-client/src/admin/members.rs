@@ -11,13 +11,13 @@ use lockstead_api::{
 use serde::Serialize;
 
 use crate::calls::client::Client;
-use crate::http::exchange::Call;
-use crate::tries::json::reply_of;
-use crate::tries::series::Copies;
-use crate::tries::transport::{Plan, Queueing};
-use crate::tries::verdict::is_json;
-use crate::types::error::CallError;
-use crate::types::outcome::Reply;
+use crate::protocol::error::CallError;
+use crate::protocol::outcome::Reply;
+use crate::retry::json::reply_of;
+use crate::retry::retry_loop::Copies;
+use crate::retry::send::{Plan, Queueing};
+use crate::retry::verdict::is_json;
+use crate::transport::exchange::Call;
 
 impl Client {
     /// Changes the membership, or who leads. The client repeats it only while it has surely changed nothing: a second

@@ -9,10 +9,10 @@ use lockstead_api::{
 };
 
 use crate::calls::client::Client;
-use crate::tries::json::{not_holder, plan, post, read, refused};
-use crate::types::error::CallError;
-use crate::types::outcome::{BreakOutcome, Reply};
-use crate::types::request::{Freshness, unsigned_ms};
+use crate::protocol::error::CallError;
+use crate::protocol::outcome::{BreakOutcome, Reply};
+use crate::protocol::request::{Freshness, unsigned_ms};
+use crate::retry::json::{not_holder, plan, post, read, refused};
 
 impl Client {
     /// One page of the held locks whose names begin with `prefix`, in the order of their names. The page begins after the

@@ -3,9 +3,9 @@
 use lockstead_api::{FinishUpgradeAnswer, UPGRADE_FINISH_PATH, UPGRADE_PATH, UpgradeAnswer};
 
 use crate::calls::client::Client;
-use crate::tries::json::{plan, post, reply_of};
-use crate::types::error::CallError;
-use crate::types::outcome::Reply;
+use crate::protocol::error::CallError;
+use crate::protocol::outcome::Reply;
+use crate::retry::json::{plan, post, reply_of};
 
 impl Client {
     /// The level of the cluster, and the version that each member runs now.

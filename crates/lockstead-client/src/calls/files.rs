@@ -10,11 +10,11 @@ use lockstead_core::Fence;
 use lockstead_flock::{AcquireError as Refused, AcquireOptions, FileLock, LockDir, Metadata, Owner, POLL_INTERVAL};
 use tokio::time::{Instant, sleep};
 
-use crate::host::endpoint::EndpointError;
-use crate::types::error::{AcquireError, CallError};
-use crate::types::in_the_way::InTheWay;
-use crate::types::request::{Acquire, Wait};
-use crate::types::terms::AcquireTerms;
+use crate::platform::endpoint::EndpointError;
+use crate::protocol::error::{AcquireError, CallError};
+use crate::protocol::in_the_way::InTheWay;
+use crate::protocol::request::{Acquire, Wait};
+use crate::protocol::terms::AcquireTerms;
 
 /// The directory that an address such as `file:///var/lock/app` names; `None` for addresses of nodes.
 ///

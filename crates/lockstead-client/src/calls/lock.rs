@@ -14,16 +14,16 @@ use crate::acquire::call::Taker;
 use crate::calls::client::Client;
 #[cfg(unix)]
 use crate::calls::files;
-use crate::guards::guard::Guard;
-use crate::host::process::this_program;
-use crate::tokens::own_holds::{OwnHolds, within_hold};
-use crate::tokens::process::{Caller, GuardRequest, Repeatable, User, is_in_its_own_way};
-use crate::tokens::standing::Ended;
-use crate::types::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
-use crate::types::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
-use crate::types::request::{Acquire, Claim, Renew, Wait};
-use crate::types::schedule::{parse_time, pass_on};
-use crate::types::terms::AcquireTerms;
+use crate::guard::guard::Guard;
+use crate::platform::process::this_program;
+use crate::protocol::error::{AcquireError, CallError, ReleaseError, RenewError, RunError};
+use crate::protocol::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
+use crate::protocol::request::{Acquire, Claim, Renew, Wait};
+use crate::protocol::schedule::{parse_time, pass_on};
+use crate::protocol::terms::AcquireTerms;
+use crate::registry::caller_holds::{OwnHolds, within_hold};
+use crate::registry::registry::{Caller, GuardRequest, Repeatable, User, is_in_its_own_way};
+use crate::registry::status::Ended;
 
 /// A lock by its name, and how to take it. By default it is exclusive, its TTL is 30 s, and nothing waits.
 ///

@@ -1,5 +1,7 @@
 //! The calls that programs make: [`client`] has the client and the calls of the HTTP API, and [`lock`] the usual ways to
 //! take a lock. The other files add one subject each.
+//!
+//! The other clients call this part `api`. Here that is the public name of `lockstead_api`.
 
 // These two come first, so that the documentation of `Client` begins with `connect`.
 pub(crate) mod client;
@@ -7,8 +9,4 @@ pub(crate) mod lock;
 
 #[cfg(unix)]
 pub(crate) mod files;
-pub(crate) mod jobs;
 pub(crate) mod program;
-pub(crate) mod run_job;
-pub(crate) mod sse;
-pub(crate) mod watch;

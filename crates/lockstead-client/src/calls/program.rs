@@ -6,14 +6,14 @@ use serde::de::DeserializeOwned;
 
 use crate::acquire::call::Taker;
 use crate::calls::client::Client;
-use crate::tokens::own_holds::OwnHolds;
-use crate::tokens::release::until_use_is_named;
-use crate::tokens::renew::renew_outcome;
-use crate::tries::json::{plan, post, reply_of};
-use crate::types::error::{AcquireError, CallError};
-use crate::types::outcome::{Granted, RenewOutcome, Reply};
-use crate::types::request::Acquire;
-use crate::types::terms::AcquireTerms;
+use crate::cleanup::release::until_use_is_named;
+use crate::protocol::error::{AcquireError, CallError};
+use crate::protocol::outcome::{Granted, RenewOutcome, Reply};
+use crate::protocol::request::Acquire;
+use crate::protocol::terms::AcquireTerms;
+use crate::registry::caller_holds::OwnHolds;
+use crate::renewer::renew::renew_outcome;
+use crate::retry::json::{plan, post, reply_of};
 
 impl Client {
     /// As [`Client::acquire_with_unless`], but an unknown outcome names the request id that was sent, and does not cancel it.
