@@ -208,7 +208,7 @@ impl Router {
     }
 
     /// Records that a single request was answered `at` this time. If batches are still silent, the link loses only those.
-    pub(crate) fn scout_answered(&self, endpoint: &Endpoint, at: Instant) {
+    pub(crate) fn probe_answered(&self, endpoint: &Endpoint, at: Instant) {
         self.note(endpoint, |health| {
             if health.has_silent_batches && health.batch_answered_at < Some(at) {
                 health.pause_batches();

@@ -28,7 +28,7 @@ impl Client {
     /// [`CallError`]; a refusal is a [`CallError::BadRequest`], whose code says why.
     pub async fn change_members(&self, request: &MemberRequest) -> Result<Reply<MemberAnswer>, CallError> {
         let wait = Duration::from_millis(request.wait_ms);
-        let mut tries = self.nodes.tries_for(Copies::Once, Some(wait));
+        let mut tries = self.nodes.retry_loop_for(Copies::Once, Some(wait));
         // A later try waits for what is left of the wait.
         let plan = |waited| {
             let wait = wait.saturating_sub(waited);

@@ -80,7 +80,7 @@ impl Client {
     /// [`CallError`]; call again if the outcome is unknown.
     pub async fn break_lock(&self, request: &BreakBody) -> Result<Reply<BreakOutcome>, CallError> {
         let call = post::<BreakAnswer>(BREAK_PATH, request);
-        let mut tries = self.nodes.tries();
+        let mut tries = self.nodes.retry_loop();
         let decided = tries.until_decided(|_| plan(&call)).await?;
         let outcome = match decided.response.status {
             StatusCode::OK => BreakOutcome::Broken(read(&decided)?),

@@ -1,4 +1,4 @@
-//! The admission of acquires: a client keeps those under way within its [`Limit`]. The others queue here, in order, where
+//! The admission of acquires: those under way stay within the [`AdmissionLimit`]. The others queue here, in order, where
 //! they cost the cluster nothing.
 //!
 //! An acquire may stall with its place: its future is not polled any more, as in a buffered stream, or its runtime is
@@ -22,7 +22,7 @@ use lockstead_api::AcquireAnswer;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::admission::limit::Limit;
+use crate::admission::limit::AdmissionLimit;
 use crate::transport::exchange::LATE;
 
 /// A client with more open acquires than this is busy.
@@ -43,7 +43,7 @@ pub(crate) struct Admission(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    limit: Limit,
+    limit: AdmissionLimit,
     next_number: u64,
     /// The number of tickets: acquires that are queued here, have a place, or wait at a node.
     open: usize,
@@ -91,7 +91,7 @@ impl Admission {
         Ticket { admission: Arc::clone(self), number: state.next_number, is_busy: state.open > QUIET_ACQUIRES_MAX }
     }
 
-    /// See [`Limit::distance`].
+    /// See [`AdmissionLimit::distance`].
     pub(crate) fn distance(&self) -> Duration {
         self.state().limit.distance()
     }

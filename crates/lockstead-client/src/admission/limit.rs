@@ -28,7 +28,7 @@ const COMMIT_MAX: Duration = Duration::from_millis(400);
 
 /// How many acquires may have a place.
 #[derive(Clone, Debug)]
-pub(crate) struct Limit {
+pub(crate) struct AdmissionLimit {
     steps: usize,
     quickest: Option<Duration>,
     /// The time that the last answer took.
@@ -38,7 +38,7 @@ pub(crate) struct Limit {
     halved_at: Option<Instant>,
 }
 
-impl Default for Limit {
+impl Default for AdmissionLimit {
     fn default() -> Self {
         Self {
             steps: SIZE_FIRST * STEPS_PER_PLACE,
@@ -50,7 +50,7 @@ impl Default for Limit {
     }
 }
 
-impl Limit {
+impl AdmissionLimit {
     pub(crate) fn size(&self) -> usize {
         self.steps / STEPS_PER_PLACE
     }
@@ -104,7 +104,8 @@ mod tests {
     /// Runs clients that always have callers for 90 s, against a cluster that decides 4,000 acquires per second. In the
     /// last 30 s they must use nine tenths of that, and no answer may be so slow that it causes a copy.
     fn check(clients: usize, round_trip_ms: fn(u64) -> u32) {
-        let (start, mut limits, mut taken) = (Instant::now(), vec![Limit::default(); clients], vec![0; clients]);
+        let (start, mut limits, mut taken) =
+            (Instant::now(), vec![AdmissionLimit::default(); clients], vec![0; clients]);
         let (mut under_way, mut free_at, mut answers) = (VecDeque::new(), start, 0);
         let (mut now, mut with_room) = (start, 0..clients);
         while (now - start).as_secs() < 90 {
@@ -136,7 +137,7 @@ mod tests {
 
     #[test]
     fn one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back() {
-        let (mut limit, start) = (Limit::default(), Instant::now());
+        let (mut limit, start) = (AdmissionLimit::default(), Instant::now());
         limit.note_answer(start, start + MS, Duration::ZERO, 0);
         for _ in 0..SIZE_FIRST {
             limit.note_answer(start + 1_000 * MS, start + 5_000 * MS, Duration::ZERO, 1);
@@ -150,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_slow_disk_is_no_overload_but_an_old_grant_excuses_little() {
-        let (mut limit, start) = (Limit::default(), Instant::now());
+        let (mut limit, start) = (AdmissionLimit::default(), Instant::now());
         limit.note_answer(start, start + MS, Duration::ZERO, 0);
         limit.note_grant(30_000, 29_700);
         limit.note_answer(start + 1_000 * MS, start + 1_950 * MS, Duration::ZERO, 1);
@@ -162,7 +163,7 @@ mod tests {
 
     #[test]
     fn a_cluster_under_load_does_not_count_as_far() {
-        let mut limit = Limit::default();
+        let mut limit = AdmissionLimit::default();
         let start = Instant::now();
         for (took, distance) in [(30, 30), (60, 30), (200, 0), (31, 30)] {
             limit.note_answer(start, start + took * MS, Duration::ZERO, 0);
@@ -172,7 +173,7 @@ mod tests {
 
     #[test]
     fn slow_failures_halve_the_limit_down_to_its_minimum() {
-        let (mut limit, start) = (Limit::default(), Instant::now());
+        let (mut limit, start) = (AdmissionLimit::default(), Instant::now());
         limit.halve_if_slow(start, start + MS, Duration::ZERO);
         assert_eq!(limit.size(), SIZE_FIRST);
         for second in 0..10 {

@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::platform::os::has_few_descriptors_left;
 use crate::protocol::request::Acquire;
 use crate::protocol::terms::AcquireTerms;
-use crate::registry::caller_holds::OwnHolds;
+use crate::registry::caller_holds::CallerHolds;
 use crate::retry::retry_loop::SILENCE;
 
 const AT_NODES_MAX: usize = 128;
@@ -32,7 +32,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 pub(crate) struct Waiters {
     lines: Mutex<HashMap<Key, Line>>,
     /// Only one caller passes a line with the same holds.
-    passed: Mutex<HashSet<(Key, OwnHolds)>>,
+    passed: Mutex<HashSet<(Key, CallerHolds)>>,
     /// When a waiter borrowed a connection that it has not given back yet.
     borrowed_at: Mutex<Option<Instant>>,
 }
@@ -63,7 +63,7 @@ pub(crate) struct Waiter<'a> {
     waiters: &'a Waiters,
     key: Key,
     turn: Option<OwnedSemaphorePermit>,
-    passed_with: Option<OwnHolds>,
+    passed_with: Option<CallerHolds>,
     is_borrowing: AtomicBool,
 }
 
@@ -79,7 +79,7 @@ impl Waiters {
         &self,
         request: &Acquire,
         terms: &AcquireTerms,
-        holds: Option<&OwnHolds>,
+        holds: Option<&CallerHolds>,
         elapsed: Duration,
     ) -> Waiter<'_> {
         let wait_left = request.wait.length().map(|length| length.saturating_sub(elapsed));
@@ -104,7 +104,7 @@ impl Waiters {
         }
     }
 
-    fn pass(&self, key: &Key, holds: &OwnHolds) -> bool {
+    fn pass(&self, key: &Key, holds: &CallerHolds) -> bool {
         let mut passed = self.passed.lock().unwrap_or_else(PoisonError::into_inner);
         holds.has_fence() && passed.len() < PASSED_MAX && passed.insert((key.clone(), holds.clone()))
     }

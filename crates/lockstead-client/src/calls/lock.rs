@@ -10,7 +10,7 @@ use lockstead_api::{ErrorBody, Secret};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::acquire::call::Taker;
+use crate::acquire::call::Recipient;
 use crate::calls::client::Client;
 #[cfg(unix)]
 use crate::calls::files;
@@ -21,7 +21,7 @@ use crate::protocol::outcome::{Granted, ReleaseOutcome, RenewOutcome, Renewed};
 use crate::protocol::request::{Acquire, Claim, Renew, Wait};
 use crate::protocol::schedule::{parse_time, pass_on};
 use crate::protocol::terms::AcquireTerms;
-use crate::registry::caller_holds::{OwnHolds, within_hold};
+use crate::registry::caller_holds::{CallerHolds, within_hold};
 use crate::registry::registry::{Caller, GuardRequest, Repeatable, User, is_in_its_own_way};
 use crate::registry::status::Ended;
 
@@ -48,7 +48,7 @@ pub struct Lock {
 struct Origin {
     caller: Caller,
     user: User,
-    holds: Option<OwnHolds>,
+    holds: Option<CallerHolds>,
 }
 
 impl Client {
@@ -276,7 +276,7 @@ impl Lock {
     }
 
     fn origin(&self, user: User) -> Origin {
-        Origin { caller: Caller::current(), user, holds: OwnHolds::of_guard(&self.request) }
+        Origin { caller: Caller::current(), user, holds: CallerHolds::of_guard(&self.request) }
     }
 
     async fn acquire_for(
@@ -319,8 +319,12 @@ impl Lock {
             () = &mut given_up => return Ok(None),
         };
         let terms = AcquireTerms { schedule: self.terms.schedule.settled()?, ..self.terms.clone() };
-        let reply =
-            self.client.shared.acquires.acquire_or_withdraw(&request, &terms, Taker::Guard, holds, given_up).await?;
+        let reply = self
+            .client
+            .shared
+            .acquires
+            .acquire_or_withdraw(&request, &terms, Recipient::Guard, holds, given_up)
+            .await?;
         let Some(reply) = reply else { return Ok(None) };
         let granted = reply.outcome.inspect_err(|refused| {
             if self.is_scheduled()

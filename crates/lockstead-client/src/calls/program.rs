@@ -4,14 +4,14 @@ use lockstead_api::{RenewAnswer, STEP_PATH, StepAnswer, StepBody};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::acquire::call::Taker;
+use crate::acquire::call::Recipient;
 use crate::calls::client::Client;
 use crate::cleanup::release::until_use_is_named;
 use crate::protocol::error::{AcquireError, CallError};
 use crate::protocol::outcome::{Granted, RenewOutcome, Reply};
 use crate::protocol::request::Acquire;
 use crate::protocol::terms::AcquireTerms;
-use crate::registry::caller_holds::OwnHolds;
+use crate::registry::caller_holds::CallerHolds;
 use crate::renewer::renew::renew_outcome;
 use crate::retry::json::{plan, post, reply_of};
 
@@ -25,15 +25,15 @@ impl Client {
         given_up: impl Future<Output = ()>,
     ) -> Result<Option<Reply<Result<Granted, AcquireError>>>, CallError> {
         terms.check(request)?;
-        let holds = OwnHolds::of_bare_token(request);
-        self.shared.acquires.acquire_or_withdraw(request, terms, Taker::Command, holds, given_up).await
+        let holds = CallerHolds::of_bare_token(request);
+        self.shared.acquires.acquire_or_withdraw(request, terms, Recipient::Command, holds, given_up).await
     }
 
     /// Begins or renews a step, and returns its lease.
     #[doc(hidden)]
     pub async fn run_step(&self, body: &StepBody) -> Result<RenewOutcome, CallError> {
         let call = post::<RenewAnswer>(STEP_PATH, body);
-        renew_outcome(&self.nodes.tries().until_decided(|_| plan(&call)).await?)
+        renew_outcome(&self.nodes.retry_loop().until_decided(|_| plan(&call)).await?)
     }
 
     /// Finds or releases an owner's hold, or ends a step.
@@ -44,7 +44,7 @@ impl Client {
             body.use_number = use_number;
             post::<StepAnswer>(STEP_PATH, &body)
         };
-        reply_of(until_use_is_named(&mut self.nodes.tries(), None, call).await?)
+        reply_of(until_use_is_named(&mut self.nodes.retry_loop(), None, call).await?)
     }
 
     /// Posts a change that is safe to repeat.
@@ -55,7 +55,7 @@ impl Client {
         body: &impl Serialize,
     ) -> Result<Reply<T>, CallError> {
         let call = post::<T>(path, body);
-        reply_of(self.nodes.tries().until_decided(|_| plan(&call)).await?)
+        reply_of(self.nodes.retry_loop().until_decided(|_| plan(&call)).await?)
     }
 
     /// Reads from a route.

@@ -13,7 +13,7 @@ use crate::protocol::error::CallError;
 use crate::protocol::outcome::{ReleaseOutcome, Reply};
 use crate::retry::json::{not_holder, plan, post, read};
 use crate::retry::nodes::Nodes;
-use crate::retry::retry_loop::{Decided, Tries};
+use crate::retry::retry_loop::{Decided, RetryLoop};
 use crate::retry::send::Plan;
 use crate::transport::batch_reply::Kind;
 use crate::transport::exchange::Call;
@@ -30,7 +30,7 @@ pub(crate) fn release_with<'a>(
     result: Option<RunEnd>,
 ) -> BoxFuture<'a, Result<Reply<ReleaseOutcome>, CallError>> {
     Box::pin(async move {
-        let mut tries = nodes.tries();
+        let mut tries = nodes.retry_loop();
         let call = |use_number| release_call(name, &token, result, use_number);
         let decided = until_use_is_named(&mut tries, Some(Kind::Release), call).await?;
         let if_gone = if tries.outcome_was_unknown() { ReleaseOutcome::Released } else { ReleaseOutcome::NotHolder };
@@ -47,7 +47,7 @@ pub(crate) async fn release_as_done(
     silence: Duration,
     time_left: Duration,
 ) -> Result<Reply<ReleaseOutcome>, CallError> {
-    let mut tries = Tries::of_a_renewal(nodes.transport(), silence, time_left);
+    let mut tries = RetryLoop::of_a_renewal(nodes.transport(), silence, time_left);
     let call = |use_number| release_call(name, &token, Some((JobResult::Done, None)), use_number);
     release_reply(until_use_is_named(&mut tries, None, call).await?, ReleaseOutcome::NotHolder)
 }
@@ -55,7 +55,7 @@ pub(crate) async fn release_as_done(
 /// Sends the release that `call` makes for a use number, until the decision is not `other_use`. With a `kind`, the release
 /// may go in a batch.
 pub(crate) async fn until_use_is_named(
-    tries: &mut Tries<'_>,
+    tries: &mut RetryLoop<'_>,
     kind: Option<Kind>,
     call: impl Fn(Option<u64>) -> Call,
 ) -> Result<Decided, CallError> {

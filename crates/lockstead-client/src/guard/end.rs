@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use crate::cleanup::queue::Chore;
+use crate::cleanup::queue::CleanupTask;
 use crate::cleanup::release::{release_as_done, release_call, release_with};
 use crate::guard::keep::{KEEP_MIN, keep};
 use crate::platform::clock::Moment;
@@ -22,7 +22,7 @@ use crate::registry::status::LostReason;
 use crate::renewer::hold::Hold;
 use crate::renewer::renew::renew_by;
 use crate::renewer::renewer::{Renewer, Renewers};
-use crate::retry::retry_loop::Tries;
+use crate::retry::retry_loop::RetryLoop;
 
 /// The result of a run whose lock was lost. Its expiry would record the same.
 const FAILED: Option<(JobResult, Option<u8>)> = Some((JobResult::Failed, None));
@@ -47,28 +47,28 @@ pub(crate) struct Renewing {
 impl Renewing {
     pub(crate) fn begin(renewers: &Renewers, hold: Hold, shared: Option<Counted>) -> Self {
         let (renewer, hold) = (renewers.for_ttl(hold.ttl), Arc::new(hold));
-        renewer.queue.add(&hold, Duration::ZERO);
+        renewer.scheduler.add(&hold, Duration::ZERO);
         Self { hold, renewer, shared: shared.map(Box::new) }
     }
 
-    /// The bell that rings after a suspend, if the caller can rely on it. Another runtime may be blocked or gone.
+    /// The notification after a suspend, if the caller can rely on it. Another runtime may be blocked or gone.
     pub(crate) fn resumed(&self) -> Option<&Notify> {
         let is_here = Handle::try_current().is_ok_and(|runtime| runtime.id() == self.renewer.runtime.id());
-        is_here.then_some(&self.renewer.queue.resumed)
+        is_here.then_some(&self.renewer.scheduler.resumed)
     }
 
     /// Stops the renewals, and starts the task that releases or keeps the lock.
     pub(crate) fn end(&mut self, end: End) -> JoinHandle<Result<(), ReleaseError>> {
         let (hold, shared) = (Arc::clone(&self.hold), self.shared.take());
-        hold.standing().give_up();
-        self.renewer.queue.remove(&hold);
+        hold.status().give_up();
+        self.renewer.scheduler.remove(&hold);
         self.renewer.runtime.spawn(async move { hold.end(end, shared.map(|shared| *shared)).await })
     }
 }
 
 impl Drop for Renewing {
     fn drop(&mut self) {
-        if !self.hold.standing().is_given_up() {
+        if !self.hold.status().is_given_up() {
             drop(self.end(End::Release(None)));
         }
     }
@@ -87,7 +87,7 @@ impl Hold {
         let is_over = matches!(end, End::Keep(length) if self.left_of(length) < KEEP_MIN);
         let end = if is_over { End::Release(Some((JobResult::Done, None))) } else { end };
         let is_success_of_job = self.has_schedule && matches!(end, End::Release(Some((JobResult::Done, _))));
-        let lease = self.standing().lease();
+        let lease = self.status().lease();
         let _releasing = match (shared, end) {
             // Another program may count on the token by now.
             (Some(_), _) if self.is_lost() => return Err(ReleaseError::NotHolder),
@@ -105,14 +105,14 @@ impl Hold {
             (None, _) => None,
         };
         let _turn = self.turns.of_an_end(self.silence()).await;
-        let was_explained = self.standing().account().is_some();
+        let was_explained = self.status().account().is_some();
         let ended = match end {
             End::Keep(length) => self.keep_for(length).await,
             End::Release(_) if is_success_of_job => self.succeed().await,
             End::Release(result) => self.release(result).await,
         };
         // The error has no room for the reason.
-        if let Some(account) = self.standing().account().filter(|_| ended.is_err() && !was_explained) {
+        if let Some(account) = self.status().account().filter(|_| ended.is_err() && !was_explained) {
             let message = format!("the lock {:?} was lost: {}", self.name, account.message);
             log::warn_later(move || tracing::warn!("{message}"));
         }
@@ -120,7 +120,7 @@ impl Hold {
     }
 
     fn is_lost(&self) -> bool {
-        self.standing().valid_for().is_zero()
+        self.status().valid_for().is_zero()
     }
 
     /// What is left of a time that counts from the grant.
@@ -137,7 +137,7 @@ impl Hold {
 
     /// Reports a success for as long as the lease lasts. If no answer confirms it, the job's record may.
     async fn succeed(&self) -> Result<(), ReleaseError> {
-        let valid_for = self.standing().valid_for();
+        let valid_for = self.status().valid_for();
         if valid_for.is_zero() {
             // The work may have overlapped with that of the next holder.
             let _lost_in_any_case = self.release(FAILED).await;
@@ -171,7 +171,7 @@ impl Hold {
         let reply = release_with(self.nodes(), &self.name, self.token.into(), result).await;
         match reply.map(|reply| self.outcome_of_release(&reply)) {
             // After a lost answer, "not holder" counts as released. This guard may know better.
-            Ok(ReleaseOutcome::Released) if self.standing().known_reason() != Some(&LostReason::NotHolder) => Ok(()),
+            Ok(ReleaseOutcome::Released) if self.status().known_reason() != Some(&LostReason::NotHolder) => Ok(()),
             Ok(ReleaseOutcome::Released | ReleaseOutcome::NotHolder) => Err(ReleaseError::NotHolder),
             Err(error) if error.is_unanswered() => {
                 self.release_later(result);
@@ -183,26 +183,26 @@ impl Hold {
 
     fn outcome_of_release(&self, reply: &Reply<ReleaseOutcome>) -> ReleaseOutcome {
         if reply.outcome == ReleaseOutcome::NotHolder {
-            self.standing().note_account(&reply.body);
+            self.status().note_account(&reply.body);
         }
         reply.outcome
     }
 
     /// Goes on releasing a lock that the cluster may still count. It would be in everybody's way for a TTL after the outage.
     fn release_later(&self, result: Option<(JobResult, Option<u8>)>) {
-        let is_over = matches!(self.standing().known_reason(), Some(LostReason::NotHolder | LostReason::WrongCluster));
+        let is_over = matches!(self.status().known_reason(), Some(LostReason::NotHolder | LostReason::WrongCluster));
         if !is_over && !self.may_be_shared {
-            Chore::Release(release_call(&self.name, &self.token.into(), result, None))
-                .start(&self.turns.chores, self.nodes());
+            CleanupTask::Release(release_call(&self.name, &self.token.into(), result, None))
+                .start(&self.turns.cleanup, self.nodes());
         }
     }
 
     /// Tries until a node answers or the lock may be lost.
     async fn renew_as_done(&self, ttl: Duration) -> Result<RenewOutcome, CallError> {
-        let tries = Tries::of_a_renewal(self.nodes().transport(), self.silence(), self.standing().valid_for());
+        let tries = RetryLoop::of_a_renewal(self.nodes().transport(), self.silence(), self.status().valid_for());
         let reply = renew_by(tries, &Renew { ttl: Some(ttl), done: true, ..self.renewal() }).await?;
         if reply.outcome == RenewOutcome::NotHolder {
-            self.standing().note_account(&reply.body);
+            self.status().note_account(&reply.body);
         }
         Ok(reply.outcome)
     }

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 #[cfg(unix)]
 use tokio::task::JoinHandle;
 
-use crate::cleanup::queue::Chores;
+use crate::cleanup::queue::CleanupQueue;
 use crate::guard::end::{End, Renewing};
 use crate::protocol::error::{CallError, ReleaseError, Unconfirmed};
 use crate::protocol::lease::Lease;
@@ -20,7 +20,7 @@ use crate::protocol::request::Acquire;
 use crate::protocol::terms::AcquireTerms;
 use crate::registry::caller_holds::Loose;
 use crate::registry::registry::{GuardRequest, RegisteredGuard, Registration, Repeatable, User};
-use crate::registry::status::{LostReason, Standing};
+use crate::registry::status::{GuardStatus, LostReason};
 use crate::renewer::hold::{Hold, Turns};
 use crate::renewer::renewer::Renewers;
 
@@ -63,8 +63,8 @@ pub(crate) struct Guards {
 }
 
 impl Guards {
-    pub(crate) fn new(chores: Arc<Chores>) -> Self {
-        Self { renewers: Renewers::default(), turns: Arc::new(Turns::new(chores)) }
+    pub(crate) fn new(cleanup: Arc<CleanupQueue>) -> Self {
+        Self { renewers: Renewers::default(), turns: Arc::new(Turns::new(cleanup)) }
     }
 }
 
@@ -79,9 +79,9 @@ impl Guard {
     ) -> Self {
         let loose = (acquire.user == User::Caller).then(|| Loose::new(acquire.caller, granted.answer.fence.0));
         let shared = acquire.repeatable.as_ref().map(Repeatable::begin_use);
-        let standing = Standing::new(granted.lease, Arc::clone(&acquire.nodes.router));
+        let status = GuardStatus::new(granted.lease, Arc::clone(&acquire.nodes.router));
         let token = shared.is_some().then_some(granted.answer.token);
-        let registration = RegisteredGuard { acquire, token, standing }.register(Some(granted));
+        let registration = RegisteredGuard { acquire, token, status }.register(Some(granted));
         let hold = Hold::new(Arc::clone(&registration.guard), Arc::clone(&guards.turns), request, granted, period);
         let keeper = Keeper::Cluster(Renewing::begin(&guards.renewers, hold, shared));
         let keep_refusal = terms.check_keep().err().map(Box::new);
@@ -92,8 +92,8 @@ impl Guard {
     #[cfg(unix)]
     pub(crate) fn of_file(acquire: GuardRequest, lock: FileLock) -> Self {
         let fence = lock.fence();
-        let standing = Standing::new(Lease::endless(), Arc::clone(&acquire.nodes.router));
-        let registration = RegisteredGuard { acquire, token: None, standing }.register(None);
+        let status = GuardStatus::new(Lease::endless(), Arc::clone(&acquire.nodes.router));
+        let registration = RegisteredGuard { acquire, token: None, status }.register(None);
         let (end, given_up) = oneshot::channel();
         let task = tokio::spawn(async move {
             let end = given_up.await;
@@ -136,25 +136,25 @@ impl Guard {
     /// Whether the lock is surely still held at this moment. Once it is not, it never is again.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        !self.standing().valid_for().is_zero()
+        !self.status().valid_for().is_zero()
     }
 
     /// Why the lock is lost; `None` while it is held.
     #[must_use]
     pub fn lost_reason(&self) -> Option<LostReason> {
-        (!self.is_held()).then(|| self.standing().reason().clone())
+        (!self.is_held()).then(|| self.status().reason().clone())
     }
 
     /// How the hold has ended, if a node has told this guard: when, and who broke it and why. `None` while it is held.
     #[must_use]
     pub fn ended(&self) -> Option<&PastHold> {
-        self.standing().account().filter(|_| !self.is_held()).map(|account| &*account.hold)
+        self.status().account().filter(|_| !self.is_held()).map(|account| &*account.hold)
     }
 
     /// How long to count on the lock if no further renewal succeeds.
     #[must_use]
     pub fn lease(&self) -> Lease {
-        self.standing().lease()
+        self.status().lease()
     }
 
     /// Waits until the lock must no longer be counted on: no node has answered for too long, or the cluster says that it
@@ -165,7 +165,7 @@ impl Guard {
             #[cfg(unix)]
             Keeper::File(..) => None,
         };
-        self.standing().until_over(resumed).await;
+        self.status().until_over(resumed).await;
     }
 
     /// Releases the lock. It goes on if this is dropped. For a scheduled job, it records neither a success nor a failure,
@@ -185,7 +185,7 @@ impl Guard {
     /// [`Unconfirmed`]: the lock was lost, or no node has confirmed the success. The job may run again.
     pub async fn done(self) -> Result<(), Unconfirmed> {
         let guard = Arc::clone(&self.registration.guard);
-        let why = || guard.standing.account().map(|account| account.message.clone());
+        let why = || guard.status.account().map(|account| account.message.clone());
         self.end_with(JobResult::Done).await.map_err(|cause| Unconfirmed { cause, why: why() })
     }
 
@@ -247,7 +247,7 @@ impl Guard {
         async { task.await.unwrap_or_else(|_| Err(CallError::shut_down().into())) }
     }
 
-    fn standing(&self) -> &Standing {
-        &self.registration.guard.standing
+    fn status(&self) -> &GuardStatus {
+        &self.registration.guard.status
     }
 }

@@ -31,7 +31,7 @@ impl LongestKeep {
         }
         let claim = Claim::Token("0".repeat(32).into());
         let request = Renew { name: name.to_owned(), claim, ttl: Some(length), done: true };
-        match renew_by(nodes.tries_for(Copies::Many, wait.length()), &request).await {
+        match renew_by(nodes.retry_loop_for(Copies::Many, wait.length()), &request).await {
             Ok(_) => {
                 longest_ms.fetch_max(unsigned_ms(length), Ordering::Relaxed);
                 Ok(())

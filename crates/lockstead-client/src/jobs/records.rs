@@ -118,7 +118,7 @@ impl Client {
 
     async fn change_job(&self, path: &'static str, name: &str, fence: u64) -> Result<Reply<()>, CallError> {
         let call = post::<ChangeJobAnswer>(path, &ChangeJobBody::new(name, Fence(fence)));
-        let mut tries = self.nodes.tries();
+        let mut tries = self.nodes.retry_loop();
         let decided = tries.until_decided(|_| plan(&call)).await?;
         if decided.response.status == StatusCode::OK {
             return Ok(Reply { outcome: (), body: decided.response.body });

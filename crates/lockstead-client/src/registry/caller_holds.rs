@@ -37,9 +37,9 @@ pub(crate) struct Loose((u64, u64));
 
 /// The value of the header.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct OwnHolds(pub(crate) Arc<str>);
+pub(crate) struct CallerHolds(pub(crate) Arc<str>);
 
-impl OwnHolds {
+impl CallerHolds {
     /// This must be called in the caller's own task. `None` if the request doesn't wait.
     pub(crate) fn of_guard(request: &Acquire) -> Option<Self> {
         request.wait.length().is_none_or(|wait| !wait.is_zero()).then(Self::now)

@@ -31,11 +31,11 @@ use crate::protocol::outcome::{Checkpoint, Granted};
 use crate::protocol::request::Acquire;
 use crate::protocol::terms::AcquireTerms;
 use crate::registry::crossings::Releases;
-use crate::registry::status::{LostReason, Standing};
+use crate::registry::status::{GuardStatus, LostReason};
 use crate::retry::nodes::Nodes;
 
 static REGISTRY: PerProcess<Mutex<Registry>> = PerProcess::new(Mutex::default);
-/// Rings when a call in flight has ended.
+/// Notified when a call in flight has ended.
 static CALL_ENDED: PerProcess<Notify> = PerProcess::new(Notify::new);
 
 #[derive(Default)]
@@ -103,7 +103,7 @@ pub(crate) struct RegisteredGuard {
     pub(crate) acquire: GuardRequest,
     /// `None` unless the caller has chosen the request id: only then can others have the token.
     pub(crate) token: Option<Token>,
-    pub(crate) standing: Standing,
+    pub(crate) status: GuardStatus,
 }
 
 /// Keeps a guard in the registry until it is dropped.
@@ -167,7 +167,7 @@ pub(crate) fn begin_bare_release(name: &str, token: &Secret) -> Option<Releasing
     let token = Token::parse(token.as_str())?;
     let mut registry = registry();
     for guard in registry.holding(name).filter(|guard| guard.token == Some(token)) {
-        guard.standing.end(LostReason::NotHolder);
+        guard.status.end(LostReason::NotHolder);
     }
     registry.releases.begin(token);
     Some(Releasing(token))
@@ -211,7 +211,7 @@ impl Registry {
         let hash = self.hasher.hash_one(name);
         let guards = self.guards.range((hash, 0)..=(hash, u64::MAX)).map(|(_, guard)| &**guard);
         guards.filter(move |guard| {
-            guard.acquire.names.iter().any(|own| own == name) && !guard.standing.valid_for().is_zero()
+            guard.acquire.names.iter().any(|own| own == name) && !guard.status.valid_for().is_zero()
         })
     }
 
@@ -347,7 +347,7 @@ impl RegisteredGuard {
         if let Some(Granted { answer, checked: Some(checked), .. }) = grant
             && registry.releases.has_crossed(answer.token, *checked)
         {
-            guard.standing.end(LostReason::NotHolder);
+            guard.status.end(LostReason::NotHolder);
         }
         for name in &guard.acquire.names {
             let hash = registry.hasher.hash_one(name);

@@ -1,4 +1,4 @@
-//! The standing of a guard: its lease, and the reason once that is over.
+//! The status of a guard: its lease, and the reason once that is over.
 //!
 //! Invariants:
 //! 1. A lease that is over stays over: somebody may have been told.
@@ -45,14 +45,14 @@ pub(crate) struct Ended {
 }
 
 #[derive(Debug)]
-pub(crate) struct Standing {
+pub(crate) struct GuardStatus {
     lease: Mutex<Lease>,
     reason: OnceLock<LostReason>,
     /// Boxed, because few guards ever have one.
     account: OnceLock<Box<Ended>>,
     /// The guard was released or dropped.
     is_given_up: AtomicBool,
-    /// Rings when the lease is ended, or the guard is given up. A renewal wakes nobody.
+    /// Notified when the lease is ended, or the guard is given up. A renewal wakes nobody.
     ended: Notify,
     router: Arc<Router>,
 }
@@ -88,7 +88,7 @@ impl Ended {
     }
 }
 
-impl Standing {
+impl GuardStatus {
     pub(crate) fn new(lease: Lease, router: Arc<Router>) -> Self {
         let (reason, account) = (OnceLock::new(), OnceLock::new());
         Self { lease: lease.into(), reason, account, is_given_up: false.into(), ended: Notify::new(), router }
@@ -151,10 +151,10 @@ impl Standing {
     /// Waits until the lease is over or the guard is given up.
     ///
     /// Timers stand still while the machine is suspended, so this looks at the clock every second. That is costly with
-    /// many guards. It can sleep for longer if it has `resumed`, which rings after each suspend.
+    /// many guards. It can sleep for longer if it has `resumed`, which is notified after each suspend.
     pub(crate) async fn until_over(&self, resumed: Option<&Notify>) {
         loop {
-            // Both hear every ring from here on, even before they are polled.
+            // Both get every notification from here on, even before they are polled.
             let (ended, resumed) = (self.ended.notified(), resumed.map(Notify::notified));
             let left = self.valid_for();
             if left.is_zero() || self.is_given_up() {
@@ -187,17 +187,17 @@ mod tests {
     use super::*;
     use crate::route::Leaders;
 
-    fn for_an_hour() -> Standing {
+    fn for_an_hour() -> GuardStatus {
         let lease = Lease::new(Moment::now(), 0, 3_600_000, 3_600_000);
-        Standing::new(lease, Arc::new(Router::new(Vec::new(), Leaders::Any)))
+        GuardStatus::new(lease, Arc::new(Router::new(Vec::new(), Leaders::Any)))
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_lease_that_has_run_out_during_a_suspend_is_noticed() {
-        let (standing, resumed) = (for_an_hour(), Notify::new());
-        let (mut told, mut looking) = (pin!(standing.until_over(Some(&resumed))), pin!(standing.until_over(None)));
+        let (status, resumed) = (for_an_hour(), Notify::new());
+        let (mut told, mut looking) = (pin!(status.until_over(Some(&resumed))), pin!(status.until_over(None)));
         assert!(poll!(&mut told).is_pending() && poll!(&mut looking).is_pending());
-        *standing.locked() = Lease::default();
+        *status.locked() = Lease::default();
         resumed.notify_waiters();
         assert!(poll!(told).is_ready());
         tokio::time::advance(CLOCK_INTERVAL * 2).await;

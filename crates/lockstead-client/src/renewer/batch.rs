@@ -30,10 +30,10 @@ use crate::protocol::outcome::{RenewOutcome, Reply};
 use crate::protocol::request::whole_ms;
 use crate::renewer::hold::{AT_ONCE, Hold};
 use crate::renewer::renew::{renew_outcome, renewed};
-use crate::renewer::renewer::Queue;
+use crate::renewer::renewer::Scheduler;
 use crate::retry::failures::Failure;
 use crate::retry::nodes::Nodes;
-use crate::retry::retry_loop::{Decided, Tries};
+use crate::retry::retry_loop::{Decided, RetryLoop};
 use crate::retry::verdict::failure_in;
 use crate::transport::batch_reply::Kind;
 use crate::transport::batch_request::{BatchRequest, Unanswered, status_of};
@@ -42,7 +42,7 @@ use crate::transport::exchange::{Call, Connection, Response, Sending};
 
 pub(crate) struct Renewals {
     all: Vec<Renewal>,
-    queue: Arc<Queue>,
+    scheduler: Arc<Scheduler>,
     nodes: Nodes,
     /// The shortest of its locks.
     ttl: Duration,
@@ -68,7 +68,7 @@ struct FirstBatch<'a> {
 }
 
 /// Why a batch has not settled all its locks.
-enum Trouble {
+enum BatchFailure {
     /// Single calls would have failed too.
     Node(Failure),
     /// Single calls may succeed.
@@ -87,13 +87,13 @@ struct Operation<'a> {
 
 impl Renewals {
     /// `holds` must not be empty.
-    pub(crate) fn new(holds: Vec<Arc<Hold>>, queue: Arc<Queue>) -> Self {
+    pub(crate) fn new(holds: Vec<Arc<Hold>>, scheduler: Arc<Scheduler>) -> Self {
         let shortest = holds.iter().min_by_key(|hold| hold.ttl).unwrap_or(&holds[0]);
         let (nodes, ttl, silence) = (shortest.nodes().clone(), shortest.ttl, shortest.silence());
         let all = holds.into_iter().map(|hold| Renewal { hold, is_settled: false.into() }).collect();
         Self {
             all,
-            queue,
+            scheduler,
             nodes,
             ttl,
             silence,
@@ -108,7 +108,8 @@ impl Renewals {
         // A log handler of the program may panic. That must not end the renewals of these locks.
         if AssertUnwindSafe(self.send_both_ways()).catch_unwind().await.is_err() {
             for renewal in self.all.iter().filter(|it| it.is_wanted()) {
-                let _warning_of_a_loss = catch_unwind(AssertUnwindSafe(|| self.queue.add(&renewal.hold, self.silence)));
+                let _warning_of_a_loss =
+                    catch_unwind(AssertUnwindSafe(|| self.scheduler.add(&renewal.hold, self.silence)));
             }
         }
     }
@@ -137,7 +138,7 @@ impl Renewals {
     async fn send_alone(&self, renewal: &Renewal) {
         let result = tokio::select! {
             biased;
-            () = renewal.hold.standing().until_over(None) => None,
+            () = renewal.hold.status().until_over(None) => None,
             result = renewal.hold.renew_alone(|| renewal.is_wanted()) => result,
         };
         self.settle(renewal, result);
@@ -145,8 +146,8 @@ impl Renewals {
 
     /// Sends the locks that are not settled to node after node, until there are none.
     async fn send_batches(&self) {
-        let mut tries = Tries::of_a_renewal(self.nodes.transport(), self.silence, Duration::MAX);
-        let settling = tries.until_settled(|| self.patience(), |endpoint, sending| self.try_at(endpoint, sending));
+        let mut tries = RetryLoop::of_a_renewal(self.nodes.transport(), self.silence, Duration::MAX);
+        let settling = tries.until_settled(|| self.hedge_delay(), |endpoint, sending| self.try_at(endpoint, sending));
         if let Err(error) = settling.await {
             for renewal in self.pending() {
                 self.settle(renewal, Some(Err(error.clone())));
@@ -154,7 +155,7 @@ impl Renewals {
         }
     }
 
-    /// One try, as [`Tries::until_settled`] asks for it.
+    /// One try, as [`RetryLoop::until_settled`] asks for it.
     async fn try_at(&self, endpoint: Endpoint, sending: Arc<Sending>) -> Result<Option<Response>, Failure> {
         let pending = self.pending();
         if pending.is_empty() {
@@ -171,8 +172,8 @@ impl Renewals {
         }
         match self.send_batch(&pending, &endpoint, &sending).await {
             Ok(response) => Ok(Some(response)),
-            Err(Trouble::Node(failure)) => Err(failure),
-            Err(Trouble::Batch(why)) => {
+            Err(BatchFailure::Node(failure)) => Err(failure),
+            Err(BatchFailure::Batch(why)) => {
                 let message = format!("{endpoint}: a batch of renewals has failed: {why}");
                 log::debug_later(move || tracing::debug!("{message}"));
                 self.go_alone();
@@ -183,7 +184,7 @@ impl Renewals {
 
     /// After how much silence a batch is repeated. Copies of large batches would only slow a busy cluster down further, so
     /// they get twice the time that the latest answer took.
-    fn patience(&self) -> Duration {
+    fn hedge_delay(&self) -> Duration {
         let is_large = self.all.iter().filter(|it| it.is_wanted()).nth(AT_ONCE).is_some();
         let usual = if is_large { self.nodes.router.renewal_batch_time() } else { Duration::ZERO };
         (usual * 2).min(self.ttl / 8).max(self.silence)
@@ -194,7 +195,7 @@ impl Renewals {
         batch: &[&Renewal],
         endpoint: &Endpoint,
         sending: &Sending,
-    ) -> Result<Response, Trouble> {
+    ) -> Result<Response, BatchFailure> {
         let Nodes { exchange, router, .. } = &self.nodes;
         let mut request = BatchRequest::new();
         for renewal in batch {
@@ -204,11 +205,11 @@ impl Renewals {
         let asked = Instant::now();
         let needs_header = router.cluster().is_some();
         let read = |response: &Response, answers: &[OperationAnswer<'_>]| {
-            self.nodes.transport().learn(response).map_err(Trouble::Node)?;
+            self.nodes.transport().learn(response).map_err(BatchFailure::Node)?;
             if needs_header && response.cluster.is_none() {
                 router.batch_failed(endpoint);
                 router.failed(endpoint);
-                return Err(Trouble::Batch("its response is not a node's".to_owned()));
+                return Err(BatchFailure::Batch("its response is not a node's".to_owned()));
             }
             router.renewal_batch_answered(endpoint, asked.elapsed());
             // A loop of its own, in which the processor can fetch many locks from memory at once.
@@ -230,22 +231,22 @@ impl Renewals {
         }
     }
 
-    async fn trouble(&self, endpoint: &Endpoint, Unanswered { result, is_down }: Unanswered) -> Trouble {
+    async fn trouble(&self, endpoint: &Endpoint, Unanswered { result, is_down }: Unanswered) -> BatchFailure {
         let transport = self.nodes.transport();
         if let Ok(response) = &result
             && let Some(failure) =
                 transport.learn(response).err().or_else(|| self.failure_in(response).filter(|_| is_down))
         {
-            return Trouble::Node(failure);
+            return BatchFailure::Node(failure);
         }
         // A proxy may refuse only batches. Its node is then as good as any other for single calls.
         if !result.as_ref().is_ok_and(|response| response.status.is_client_error()) {
             transport.router.failed(endpoint);
         }
         match result {
-            Ok(response) => Trouble::Batch(format!("HTTP {}, without its answers", response.status)),
-            Err(error) if is_down => Trouble::Node(transport.explain(endpoint, error).await),
-            Err(error) => Trouble::Batch(error.to_string()),
+            Ok(response) => BatchFailure::Batch(format!("HTTP {}, without its answers", response.status)),
+            Err(error) if is_down => BatchFailure::Node(transport.explain(endpoint, error).await),
+            Err(error) => BatchFailure::Batch(error.to_string()),
         }
     }
 
@@ -260,9 +261,9 @@ impl Renewals {
         renewal: &Renewal,
         answer: &OperationAnswer<'_>,
         (endpoint, batch): (&Endpoint, &Response),
-    ) -> Result<(), Trouble> {
+    ) -> Result<(), BatchFailure> {
         let status =
-            status_of(answer).ok_or_else(|| Trouble::Batch(format!("HTTP {} for one of them", answer.status)))?;
+            status_of(answer).ok_or_else(|| BatchFailure::Batch(format!("HTTP {} for one of them", answer.status)))?;
         let body = answer.body.get();
         if status == StatusCode::OK
             && let Some(answer) = object(body.as_bytes())
@@ -272,7 +273,7 @@ impl Renewals {
         }
         let response = batch.with(status, batch.body.slice_ref(body.as_bytes()));
         if let Some(failure) = self.failure_in(&response) {
-            return Err(Trouble::Node(failure));
+            return Err(BatchFailure::Node(failure));
         }
         let decided = Decided { response, endpoint: endpoint.clone() };
         let reply = renew_outcome(&decided).map(|outcome| Reply { outcome, body: decided.response.body });
@@ -283,7 +284,7 @@ impl Renewals {
     /// The renewals that are still needed. It settles the locks that are lost.
     fn pending(&self) -> Vec<&Renewal> {
         let (now, mut pending) = (Moment::now(), self.all.iter().filter(|it| it.is_wanted()).collect::<Vec<_>>());
-        for lost in pending.extract_if(.., |it| it.hold.standing().lease().valid_at(now).is_zero()) {
+        for lost in pending.extract_if(.., |it| it.hold.status().lease().valid_at(now).is_zero()) {
             self.settle(lost, None);
         }
         pending
@@ -293,7 +294,7 @@ impl Renewals {
         if !renewal.is_settled.load(Ordering::Relaxed) {
             let pause = result.map_or(Duration::ZERO, |result| renewal.hold.note_renewal(result));
             renewal.is_settled.store(true, Ordering::Relaxed);
-            self.queue.add(&renewal.hold, pause);
+            self.scheduler.add(&renewal.hold, pause);
         }
     }
 }
@@ -314,7 +315,7 @@ impl Drop for FirstBatch<'_> {
 
 impl Renewal {
     fn is_wanted(&self) -> bool {
-        !self.is_settled.load(Ordering::Relaxed) && !self.hold.standing().is_given_up()
+        !self.is_settled.load(Ordering::Relaxed) && !self.hold.status().is_given_up()
     }
 
     fn operation(&self) -> Operation<'_> {

@@ -9,18 +9,18 @@ use lockstead_core::{Fence, Token};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{sleep, timeout};
 
-use crate::cleanup::queue::Chores;
+use crate::cleanup::queue::CleanupQueue;
 use crate::platform::clock::Moment;
 use crate::platform::log;
 use crate::protocol::error::CallError;
 use crate::protocol::outcome::{Granted, RenewOutcome, Reply};
 use crate::protocol::request::{Acquire, Claim, Renew, whole_ms};
 use crate::registry::registry::RegisteredGuard;
-use crate::registry::status::{LostReason, Standing};
+use crate::registry::status::{GuardStatus, LostReason};
 use crate::renewer::queue::Place;
 use crate::renewer::renew::renew_by;
 use crate::retry::nodes::Nodes;
-use crate::retry::retry_loop::{SILENCE, Tries};
+use crate::retry::retry_loop::{RetryLoop, SILENCE};
 
 /// The most bytes that a renewal takes in a batch, without its name.
 const FRAME_BYTES: usize = 100;
@@ -38,7 +38,7 @@ pub(crate) struct Turns {
     urgent: Semaphore,
     ends: Semaphore,
     /// Releases that no node has answered take their turns there.
-    pub(crate) chores: Arc<Chores>,
+    pub(crate) cleanup: Arc<CleanupQueue>,
 }
 
 /// A lock that a guard has got from a cluster.
@@ -64,14 +64,14 @@ pub(crate) struct Hold {
     pub(crate) is_run: bool,
     /// Read after the grant had come.
     pub(crate) granted: Moment,
-    /// Its latest place in the timetable of its renewer.
+    /// Its latest place in the queue of its renewer.
     pub(crate) place: Mutex<Option<Place>>,
 }
 
 impl Turns {
-    pub(crate) fn new(chores: Arc<Chores>) -> Self {
+    pub(crate) fn new(cleanup: Arc<CleanupQueue>) -> Self {
         let [renewals, urgent, ends] = [AT_ONCE, URGENT_AT_ONCE, AT_ONCE].map(Semaphore::new);
-        Self { renewals, urgent, ends, chores }
+        Self { renewals, urgent, ends, cleanup }
     }
 
     /// Waits until a renewal that is due may be sent. The second queue is for locks with a short TTL, which can't wait
@@ -125,8 +125,8 @@ impl Hold {
         &self.guard.acquire.nodes
     }
 
-    pub(crate) fn standing(&self) -> &Standing {
-        &self.guard.standing
+    pub(crate) fn status(&self) -> &GuardStatus {
+        &self.guard.status
     }
 
     /// After how much silence another node is asked.
@@ -148,7 +148,7 @@ impl Hold {
         }
         // Boxed, so that a renewal that waits for its turn is small.
         let renewal = Box::pin(async {
-            let tries = Tries::of_a_renewal(self.nodes().transport(), self.silence(), self.standing().valid_for());
+            let tries = RetryLoop::of_a_renewal(self.nodes().transport(), self.silence(), self.status().valid_for());
             Ok(self.outcome_of_renewal(renew_by(tries.without_batches(), &self.renewal()).await?))
         });
         Some(renewal.await)
@@ -156,8 +156,8 @@ impl Hold {
 
     /// The outcome of a reply. If that is "not holder", the node's account of the loss is kept.
     pub(crate) fn outcome_of_renewal(&self, reply: Reply<RenewOutcome>) -> RenewOutcome {
-        if reply.outcome == RenewOutcome::NotHolder && !self.standing().is_given_up() {
-            self.standing().note_account(&reply.body);
+        if reply.outcome == RenewOutcome::NotHolder && !self.status().is_given_up() {
+            self.status().note_account(&reply.body);
         }
         reply.outcome
     }
@@ -166,11 +166,11 @@ impl Hold {
     pub(crate) fn note_renewal(&self, result: Result<RenewOutcome, CallError>) -> Duration {
         match result {
             // "Not holder" may be the effect of the guard's own release.
-            _ if self.standing().is_given_up() => {}
-            Ok(RenewOutcome::Renewed(renewed)) => self.standing().prolong(renewed.lease),
-            Ok(RenewOutcome::NotHolder) => self.standing().end(LostReason::NotHolder),
+            _ if self.status().is_given_up() => {}
+            Ok(RenewOutcome::Renewed(renewed)) => self.status().prolong(renewed.lease),
+            Ok(RenewOutcome::NotHolder) => self.status().end(LostReason::NotHolder),
             // Another cluster at the same address is this one, restored: its old locks are over.
-            Err(CallError::OtherCluster { .. }) => self.standing().end(LostReason::WrongCluster),
+            Err(CallError::OtherCluster { .. }) => self.status().end(LostReason::WrongCluster),
             Err(CallError::BadRequest(refusal))
                 if refusal.code() == ErrorCode::InvalidTtl && self.renewal_ttl().is_some() =>
             {

@@ -1,12 +1,12 @@
-//! The timetable of renewals: which locks go together, and when. It has no clock: time is passed in.
+//! The queue of renewals: which locks go together, and when. It has no clock: time is passed in.
 //!
-//! Locks that were taken together, or that an outage has held up, are all due in the same instant. So the timetable also
+//! Locks that were taken together, or that an outage has held up, are all due in the same instant. So the queue also
 //! gives out full batches at a steady pace, the earliest first, at which each lock comes up once in a period. That
 //! spreads any bunch within one period.
 //!
 //! Invariants:
 //! 1. No renewal is put off past its due time.
-//! 2. Each lock that leaves the timetable counts against the pace, also if it was due or is released. So the pace moves
+//! 2. Each lock that leaves the queue counts against the pace, also if it was due or is released. So the pace moves
 //!    renewals but adds none in the long run, and locks that are held briefly are not renewed at all.
 //! 3. As long as all locks fit into one batch, none is early by more than a beat.
 
@@ -25,7 +25,7 @@ const BEATS_PER_PERIOD: u32 = 15;
 const CATCH_UP_PARTS: usize = 64;
 
 /// The locks that wait for their next renewal.
-pub(crate) struct Timetable<T> {
+pub(crate) struct RenewerQueue<T> {
     locks: BTreeMap<Place, Entry<T>>,
     ttl_sum: Duration,
     /// The time since the start.
@@ -49,7 +49,7 @@ pub(crate) struct Place {
     number: u64,
 }
 
-impl<T> Timetable<T> {
+impl<T> RenewerQueue<T> {
     pub(crate) fn new() -> Self {
         Self { locks: BTreeMap::new(), ttl_sum: Duration::ZERO, now: Duration::ZERO, credit: 0.0, inserted: 0 }
     }
@@ -133,7 +133,7 @@ mod tests {
     const STEP: Duration = Duration::from_millis(10);
 
     /// Each lock is the time at which it is due.
-    type Locks = Timetable<Duration>;
+    type Locks = RenewerQueue<Duration>;
 
     fn add(locks: &mut Locks) -> Place {
         locks.insert(Entry { lock: locks.now + DUE_IN, ttl: TTL, bytes: 120 }, DUE_IN)

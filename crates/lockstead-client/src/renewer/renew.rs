@@ -9,11 +9,11 @@ use crate::protocol::lease::Lease;
 use crate::protocol::outcome::{RenewOutcome, Renewed, Reply};
 use crate::protocol::request::{Claim, Renew, whole_ms};
 use crate::retry::json::{not_holder, plan, post, read, refused};
-use crate::retry::retry_loop::{Decided, Tries};
+use crate::retry::retry_loop::{Decided, RetryLoop};
 use crate::retry::send::Plan;
 use crate::transport::batch_reply::Kind;
 
-pub(crate) async fn renew_by(mut tries: Tries<'_>, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
+pub(crate) async fn renew_by(mut tries: RetryLoop<'_>, request: &Renew) -> Result<Reply<RenewOutcome>, CallError> {
     let call = post::<RenewAnswer>(RENEW_PATH, &renew_body(request));
     let decided = tries.until_decided(|_| Plan { kind: Some(Kind::Renew), ..plan(&call) }).await?;
     Ok(Reply { outcome: renew_outcome(&decided)?, body: decided.response.body })

@@ -1,11 +1,13 @@
 //! Renewers: one task renews many guards, so a guard needs neither a task nor a timer.
 //!
+//! Each renewal goes through the retry loop. If it still fails, [`Scheduler::add`] plans the next one after a pause.
+//!
 //! A client has a renewer for each runtime, so that one that is blocked or gone does not hold up the guards of another.
 //! It also has one for each size of TTL, so that a short lock never queues behind a backlog of long ones.
 //!
 //! Invariants:
-//! 1. A lock is either in the timetable or in one group of [`Renewals`], until it is lost or given up.
-//! 2. At most [`GROUPS_MAX`] groups are under way. A backlog stays in the timetable, and leaves it in full batches.
+//! 1. A lock is either in the queue or in one group of [`Renewals`], until it is lost or given up.
+//! 2. At most [`GROUPS_MAX`] groups are under way. A backlog stays in the queue, and leaves it in full batches.
 //! 3. No guard relies on its renewer to learn of a loss, unless they share a runtime.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -21,7 +23,7 @@ use crate::platform::log;
 use crate::registry::status::CLOCK_INTERVAL;
 use crate::renewer::batch::Renewals;
 use crate::renewer::hold::Hold;
-use crate::renewer::queue::{Entry, Timetable};
+use crate::renewer::queue::{Entry, RenewerQueue};
 
 /// With full batches and answers within 30 ms, this many groups renew a million locks at the default TTL.
 const GROUPS_MAX: usize = 16;
@@ -37,22 +39,22 @@ pub(crate) struct Renewer {
     pub(crate) runtime: Handle,
     /// The binary logarithm of its TTLs.
     ttl_size: u32,
-    pub(crate) queue: Arc<Queue>,
+    pub(crate) scheduler: Arc<Scheduler>,
     task: AbortHandle,
 }
 
 /// The locks of a renewer that wait for their next renewal.
-pub(crate) struct Queue {
+pub(crate) struct Scheduler {
     state: Mutex<State>,
-    /// Rings if the task would wake too late.
+    /// Notified if the task would wake too late.
     hurry: Notify,
-    /// Rings after the machine was suspended.
+    /// Notified after the machine was suspended.
     pub(crate) resumed: Notify,
 }
 
 struct State {
-    timetable: Timetable<Arc<Hold>>,
-    /// The moment up to which the timetable has advanced.
+    queue: RenewerQueue<Arc<Hold>>,
+    /// The moment up to which the queue has advanced.
     now: Moment,
     /// For how much longer the task sleeps.
     asleep_for: Duration,
@@ -66,10 +68,10 @@ impl Renewers {
         all.retain(|renewer| renewer.strong_count() > 0);
         let fits = |renewer: &Arc<Renewer>| renewer.ttl_size == ttl_size && renewer.runtime.id() == runtime.id();
         all.iter().filter_map(Weak::upgrade).find(fits).unwrap_or_else(|| {
-            let state = State { timetable: Timetable::new(), now: Moment::now(), asleep_for: Duration::ZERO };
-            let queue = Arc::new(Queue { state: state.into(), hurry: Notify::new(), resumed: Notify::new() });
-            let task = runtime.spawn(Arc::clone(&queue).run()).abort_handle();
-            let renewer = Arc::new(Renewer { runtime, ttl_size, queue, task });
+            let state = State { queue: RenewerQueue::new(), now: Moment::now(), asleep_for: Duration::ZERO };
+            let scheduler = Arc::new(Scheduler { state: state.into(), hurry: Notify::new(), resumed: Notify::new() });
+            let task = runtime.spawn(Arc::clone(&scheduler).run()).abort_handle();
+            let renewer = Arc::new(Renewer { runtime, ttl_size, scheduler, task });
             all.push(Arc::downgrade(&renewer));
             renewer
         })
@@ -82,19 +84,19 @@ impl Drop for Renewer {
     }
 }
 
-impl Queue {
+impl Scheduler {
     /// Plans the next renewal of a lock: when three quarters of its TTL are left, but not before `pause` is over. A lock
     /// that is lost gets a warning instead.
     pub(crate) fn add(&self, hold: &Arc<Hold>, pause: Duration) {
         let mut state = self.state_now();
         // This is checked under the lock, so that `remove` can't miss the new place.
-        if hold.standing().is_given_up() {
+        if hold.status().is_given_up() {
             return;
         }
-        let left = hold.standing().lease().valid_at(state.now);
+        let left = hold.status().lease().valid_at(state.now);
         if left.is_zero() {
             drop(state);
-            let (reason, account) = (hold.standing().reason(), hold.standing().account());
+            let (reason, account) = (hold.status().reason(), hold.status().account());
             let why = account.map_or_else(|| reason.to_string(), |ended| ended.message.clone());
             let message = format!("the lock {:?} is lost: {why}", hold.name);
             log::warn_later(move || tracing::warn!("{message}"));
@@ -102,10 +104,10 @@ impl Queue {
         }
         let due_in = left.saturating_sub(hold.ttl * 3 / 4).max(pause);
         let entry = Entry { lock: Arc::clone(hold), ttl: hold.ttl, bytes: hold.batch_bytes };
-        let place = state.timetable.insert(entry, due_in);
+        let place = state.queue.insert(entry, due_in);
         *hold.place.lock().unwrap_or_else(PoisonError::into_inner) = Some(place);
         // The task is not woken for each small rise of the pace.
-        if due_in < state.asleep_for || state.timetable.next_in().is_some_and(|next| next < state.asleep_for / 2) {
+        if due_in < state.asleep_for || state.queue.next_in().is_some_and(|next| next < state.asleep_for / 2) {
             state.asleep_for = Duration::ZERO;
             self.hurry.notify_one();
         }
@@ -114,7 +116,7 @@ impl Queue {
     pub(crate) fn remove(&self, hold: &Hold) {
         let mut state = self.state_now();
         if let Some(place) = hold.place.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            state.timetable.remove(place);
+            state.queue.remove(place);
         }
     }
 
@@ -146,12 +148,12 @@ impl Queue {
     /// The locks to renew together now, or else the time for which the task is to sleep.
     fn take(&self) -> Result<Vec<Arc<Hold>>, Duration> {
         let mut state = self.state_now();
-        let holds = state.timetable.take();
+        let holds = state.queue.take();
         if !holds.is_empty() {
             state.asleep_for = Duration::ZERO;
             return Ok(holds);
         }
-        state.asleep_for = state.timetable.next_in().map_or(CLOCK_INTERVAL, |next| next.min(CLOCK_INTERVAL));
+        state.asleep_for = state.queue.next_in().map_or(CLOCK_INTERVAL, |next| next.min(CLOCK_INTERVAL));
         Err(state.asleep_for)
     }
 
@@ -160,7 +162,7 @@ impl Queue {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Moment::now();
         let passed = now.since(std::mem::replace(&mut state.now, now));
-        state.timetable.advance(passed);
+        state.queue.advance(passed);
         state.asleep_for = state.asleep_for.saturating_sub(passed);
         state
     }

@@ -10,7 +10,7 @@ use crate::platform::endpoint::Endpoint;
 use crate::protocol::error::CallError;
 use crate::protocol::outcome::Reply;
 use crate::retry::json::{get, of_a_read, percent_encoded, plan, reply_of};
-use crate::retry::retry_loop::{Copies, Tries};
+use crate::retry::retry_loop::{Copies, RetryLoop};
 use crate::retry::send::Transport;
 use crate::route::Router;
 use crate::transport::credentials::Credentials;
@@ -49,20 +49,20 @@ impl Nodes {
             write!(path, "{name}={}&", percent_encoded(value)).unwrap_or_default();
         }
         let call = get::<T>(path);
-        reply_of(self.tries().until_decided(|_| plan(&call)).await.map_err(of_a_read)?)
+        reply_of(self.retry_loop().until_decided(|_| plan(&call)).await.map_err(of_a_read)?)
     }
 
-    pub(crate) fn tries(&self) -> Tries<'_> {
-        self.tries_for(Copies::Many, Some(Duration::ZERO))
+    pub(crate) fn retry_loop(&self) -> RetryLoop<'_> {
+        self.retry_loop_for(Copies::Many, Some(Duration::ZERO))
     }
 
-    pub(crate) fn tries_of_a_long_call(&self) -> Tries<'_> {
-        self.tries_for(Copies::OnePerNode, Some(Duration::ZERO))
+    pub(crate) fn tries_of_a_long_call(&self) -> RetryLoop<'_> {
+        self.retry_loop_for(Copies::OnePerNode, Some(Duration::ZERO))
     }
 
     /// The tries of a call that waits at the node; `None` for ever.
-    pub(crate) fn tries_for(&self, copies: Copies, wait: Option<Duration>) -> Tries<'_> {
-        Tries::new(self.transport(), copies, wait, self.timeout)
+    pub(crate) fn retry_loop_for(&self, copies: Copies, wait: Option<Duration>) -> RetryLoop<'_> {
+        RetryLoop::new(self.transport(), copies, wait, self.timeout)
     }
 
     pub(crate) fn transport(&self) -> Transport<'_> {

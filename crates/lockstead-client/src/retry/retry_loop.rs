@@ -1,4 +1,4 @@
-//! One call as a series of tries.
+//! The retry loop of one call, with hedging. Renewals, cancels and all other requests are retried here.
 //!
 //! A node that hangs keeps its connections open and says nothing, and so does one behind a slow link. So a try that has
 //! been silent for a second stays open, and another one joins it: at the next node, or else at the same one on a new
@@ -35,7 +35,7 @@ use crate::retry::send::{Plan, Queueing, Transport};
 use crate::transport::exchange::{ANSWER_GRACE, Connection, Response, Sending};
 
 /// A function that adds one try to the open ones. It is `dyn`, so that the loop is not compiled again for each call.
-type OpenTry<'f, 'a> = &'f (dyn Fn(&mut Tries<'a>, Endpoint, Connection, Stage) + Sync);
+type OpenTry<'f, 'a> = &'f (dyn Fn(&mut RetryLoop<'a>, Endpoint, Connection, Stage) + Sync);
 
 /// After this time without an answer another node is asked. Longer than a change of leader takes.
 pub(crate) const SILENCE: Duration = Duration::from_secs(1);
@@ -64,7 +64,7 @@ pub(crate) struct Decided {
 
 /// The tries of one call: node after node, with pauses, until one decides or the deadline comes. A try that has begun
 /// before it is heard out.
-pub(crate) struct Tries<'a> {
+pub(crate) struct RetryLoop<'a> {
     transport: Transport<'a>,
     copies: Copies,
     started: Instant,
@@ -85,7 +85,7 @@ pub(crate) struct Tries<'a> {
     late: Vec<Open<'a>>,
 }
 
-impl<'a> Tries<'a> {
+impl<'a> RetryLoop<'a> {
     /// Tries of a call that waits for `wait`, `None` for ever; they begin until `timeout` after it.
     pub(crate) fn new(transport: Transport<'a>, copies: Copies, wait: Option<Duration>, timeout: Duration) -> Self {
         let started = Instant::now();
@@ -182,7 +182,7 @@ impl<'a> Tries<'a> {
     }
 
     /// Tries until a node decides; what other nodes still have of the request is then closed. `plan` makes the request
-    /// from the time already spent. If this fails or is dropped, tries stay open until [`Tries::close`] or the drop of `self`.
+    /// from the time already spent. If this fails or is dropped, tries stay open until [`RetryLoop::close`] or the drop of `self`.
     pub(crate) async fn until_decided(&mut self, plan: impl Fn(Duration) -> Plan + Sync) -> Result<Decided, CallError> {
         self.run(&|tries, endpoint, connection, stage| {
             tries.request(endpoint, connection, stage, plan(tries.elapsed()));
@@ -192,7 +192,7 @@ impl<'a> Tries<'a> {
 
     /// The same for a group of renewals, whose request shrinks from try to try. `send` makes one try, and returns the
     /// response that has settled the whole group. With `None` it declines the node for a while. `silence` is as in
-    /// [`Tries::of_a_renewal`], and is read again for each try.
+    /// [`RetryLoop::of_a_renewal`], and is read again for each try.
     pub(crate) async fn until_settled<F: Future<Output = Result<Option<Response>, Failure>> + Send + 'a>(
         &mut self,
         silence: impl Fn() -> Duration + Sync,
@@ -320,7 +320,7 @@ impl<'a> Tries<'a> {
         if self.copies == Copies::One && plan.wait.is_zero() {
             self.copies = Copies::Many;
         }
-        let patience = (self.copies == Copies::One).then(|| self.transport.patience(&endpoint, self.abandoned));
+        let grace = (self.copies == Copies::One).then(|| self.transport.poll_grace(&endpoint, self.abandoned));
         let wait = plan.wait;
         let mut sending = Sending::new(connection, self.time_for(plan.wait));
         sending.queued_since = (plan.queueing != Queueing::No).then_some(self.started);
@@ -333,8 +333,8 @@ impl<'a> Tries<'a> {
         let (transport, to, how) = (self.transport, endpoint.clone(), Arc::clone(&sending));
         let mut answer: Answering<'a> =
             Box::pin(async move { transport.ask(&to, &plan, &how).await.map(Answer::Decides) });
-        if let Some(patience) = patience.filter(|patience| wait + *patience < sending.time_max) {
-            answer = Box::pin(unless_late(answer, wait, patience, Arc::clone(&sending)));
+        if let Some(grace) = grace.filter(|grace| wait + *grace < sending.time_max) {
+            answer = Box::pin(unless_late(answer, wait, grace, Arc::clone(&sending)));
         }
         self.open.push(Open { endpoint, asked: Instant::now(), stage, sending, is_reported: false, answer });
     }
@@ -444,7 +444,7 @@ impl<'a> Tries<'a> {
     }
 }
 
-impl Drop for Tries<'_> {
+impl Drop for RetryLoop<'_> {
     fn drop(&mut self) {
         // A guard that ends in the middle of a renewal says nothing about the node.
         if self.copies != Copies::Insist && !self.is_waiting() {

@@ -16,9 +16,9 @@ use crate::transport::diagnosis::Protocol;
 use crate::transport::exchange::{ANSWER_GRACE, Call, Connection, Exchange, Response, SendError, Sending, within};
 use crate::transport::lanes::Lanes;
 
-/// The bounds of [`Transport::patience`].
-const PATIENCE_MIN: Duration = Duration::from_secs(1);
-const PATIENCE_MAX: Duration = Duration::from_secs(6);
+/// The bounds of [`Transport::poll_grace`].
+const POLL_GRACE_MIN: Duration = Duration::from_secs(1);
+const POLL_GRACE_MAX: Duration = Duration::from_secs(6);
 
 /// The reason for [`SendError::Closed`] once a node has answered, when the address is probably right.
 pub(crate) const CLOSED: &str = "it closed the connection without a response";
@@ -116,9 +116,9 @@ impl Transport<'_> {
 
     /// How late the answer to a poll may be. Each wait that was `abandoned` before doubles this, because the link
     /// may only be slow.
-    pub(crate) fn patience(self, endpoint: &Endpoint, abandoned: u32) -> Duration {
-        let usual = PATIENCE_MIN.max(self.router.round_trip(endpoint) * 3);
-        usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(PATIENCE_MAX)
+    pub(crate) fn poll_grace(self, endpoint: &Endpoint, abandoned: u32) -> Duration {
+        let usual = POLL_GRACE_MIN.max(self.router.round_trip(endpoint) * 3);
+        usual.saturating_mul(2_u32.saturating_pow(abandoned)).min(POLL_GRACE_MAX)
     }
 
     /// Checks in the background whether the address that the nodes give for the leader leads to this cluster, if a

@@ -1,10 +1,10 @@
 //! Lanes: the tries that go to one node at the same time queue in a lane, and share its requests.
 //!
 //! A batch takes the tries of the tasks that are ready to run. Silent batches usually mean a slow node, but a link may
-//! also lose only large requests. So while batches are silent, one more request is open: a scout, with a single try. If
-//! only the scout is answered, the node gets no batches for a while.
+//! also lose only large requests. So while batches are silent, one more request is open: a probe, with a single try. If
+//! only the probe is answered, the node gets no batches for a while.
 //!
-//! A lane of renewals has neither a bound nor scouts, because renewals must not wait.
+//! A lane of renewals has neither a bound nor probes, because renewals must not wait.
 //!
 //! Invariants:
 //! 1. No try waits for a timer. It waits for an earlier request only if too many are open, and the next batch grows then.
@@ -42,10 +42,10 @@ const FAR_TRIES_MAX: usize = 64;
 const FAR_FROM: Duration = Duration::from_millis(10);
 /// How often a batch yields to other tasks while they keep adding tries.
 const ROUNDS_MAX: usize = 8;
-/// After this time without an answer a batch is silent. That is before its tries are repeated, so one of those can scout.
+/// After this time without an answer a batch is silent. That is before its tries are repeated, so one of those can probe.
 const SILENT_AFTER: Duration = Duration::from_millis(500);
-/// How much later than a scout batches may be answered, as at the end of a pause.
-const SCOUT_LEAD: Duration = Duration::from_millis(500);
+/// How much later than a probe batches may be answered, as at the end of a pause.
+const PROBE_LEAD: Duration = Duration::from_millis(500);
 
 /// The lanes of one client.
 #[derive(Debug, Default)]
@@ -85,10 +85,10 @@ struct Lane {
     key: LaneKey,
     /// The tries that are not sent yet, the oldest first.
     queue: VecDeque<Operation>,
-    /// The number of requests that are open or being gathered, without the scout.
+    /// The number of requests that are open or being gathered, without the probe.
     requests: usize,
     is_gathering: bool,
-    has_scout: bool,
+    has_probe: bool,
 }
 
 /// A request that a lane has room for.
@@ -96,7 +96,7 @@ enum Request {
     /// It takes its tries from the queue once the other tasks have run.
     Gathering,
     Single(Operation),
-    Scout(Operation),
+    Probe(Operation),
 }
 
 /// The tries that a request has taken from the queue.
@@ -156,7 +156,7 @@ impl Lanes {
         });
         let changed = change(&mut in_use[at]);
         let requests: Vec<_> = std::iter::from_fn(|| in_use[at].next_request(router, self.batches_max())).collect();
-        if in_use[at].requests == 0 && !in_use[at].has_scout {
+        if in_use[at].requests == 0 && !in_use[at].has_probe {
             in_use.swap_remove(at);
         }
         // A runtime that is shutting down drops a task at once, which takes this lock.
@@ -225,7 +225,7 @@ impl Drop for Slot<'_> {
 
 impl Lane {
     fn new(key: LaneKey) -> Self {
-        Self { key, queue: VecDeque::new(), requests: 0, is_gathering: false, has_scout: false }
+        Self { key, queue: VecDeque::new(), requests: 0, is_gathering: false, has_probe: false }
     }
 
     /// Begins another request, if there is a try and room for it.
@@ -234,9 +234,9 @@ impl Lane {
             return None;
         }
         let LaneKey { endpoint, is_of_renewals, .. } = &self.key;
-        if !is_of_renewals && !self.has_scout && router.has_silent_batches(endpoint) {
-            self.has_scout = true;
-            return self.queue.pop_front().map(Request::Scout);
+        if !is_of_renewals && !self.has_probe && router.has_silent_batches(endpoint) {
+            self.has_probe = true;
+            return self.queue.pop_front().map(Request::Probe);
         }
         let takes_batches = *is_of_renewals || router.takes_batches(endpoint);
         // A node without batches gets as many requests as one batch has operations.
@@ -275,7 +275,7 @@ impl Lane {
 
 impl RequestTask {
     async fn run(mut self, request: Request) {
-        let is_scout = matches!(request, Request::Scout(_));
+        let is_probe = matches!(request, Request::Probe(_));
         match request {
             Request::Gathering => match (self.gather().await, self.key.is_of_renewals) {
                 (None, _) => {}
@@ -285,11 +285,11 @@ impl RequestTask {
                 (Some(Gathered::Several(batch)), false) => self.send_and_note_silence(batch).await,
             },
             Request::Single(operation) => _ = give_turn(operation).await,
-            Request::Scout(operation) => self.scout(operation).await,
+            Request::Probe(operation) => self.probe(operation).await,
         }
         self.update(|lane| {
-            if is_scout {
-                lane.has_scout = false;
+            if is_probe {
+                lane.has_probe = false;
             } else {
                 // The lane may be a new one, if the runtime is shutting down.
                 lane.requests = lane.requests.saturating_sub(1);
@@ -323,16 +323,16 @@ impl RequestTask {
         let mut sending = pin!(batch.send((&self.exchange, &self.router), endpoint, ANSWER_GRACE));
         if within(SILENT_AFTER, &mut sending).await.is_none() {
             self.router.batch_is_silent(endpoint, sent);
-            // A try that is queued can scout now.
+            // A try that is queued can be the probe now.
             self.update(|_| ());
             let _abandoned = sending.await;
         }
     }
 
-    async fn scout(&self, operation: Operation) {
+    async fn probe(&self, operation: Operation) {
         if let Some(answered_at) = give_turn(operation).await {
-            sleep(SCOUT_LEAD).await;
-            self.router.scout_answered(&self.key.endpoint, answered_at);
+            sleep(PROBE_LEAD).await;
+            self.router.probe_answered(&self.key.endpoint, answered_at);
         }
     }
 

@@ -15,7 +15,7 @@ use crate::fake::{Asked, FakeNode, Step, error, error_after, say, until};
 use crate::{GRANT, HELD, PLAIN, acquire, client_with};
 
 const FIRST_LIMIT: usize = 64;
-/// Eight, and the scout.
+/// Eight, and the probe.
 const REQUESTS_MAX: usize = 9;
 const LONG: Duration = Duration::from_mins(1);
 
@@ -168,7 +168,7 @@ async fn no_more_than_eight_requests_are_open_at_a_node() {
         _ = join_all((0..20 * 256).map(|_| client.release("l", "0"))) => panic!("they were answered"),
         () = until(|| node.hanging() >= REQUESTS_MAX) => assert_eq!(node.hanging(), REQUESTS_MAX),
     }
-    assert_eq!(node.asked().iter().filter(|asked| asked.target != BATCH).count(), 2, "the first try, and the scout");
+    assert_eq!(node.asked().iter().filter(|asked| asked.target != BATCH).count(), 2, "the first try, and the probe");
 }
 
 #[tokio::test]

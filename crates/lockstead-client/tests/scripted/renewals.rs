@@ -24,7 +24,7 @@ const GROUPS: usize = 16;
 const SILENT: Duration = Duration::from_millis(1_010);
 
 /// A node that grants and releases, and treats batches of renewals by `rule`. It answers a single renewal only if that is
-/// a plug's, when `unplug` rings.
+/// a plug's, when `unplug` is notified.
 async fn node(unplug: &Arc<Notify>, rule: impl Fn(usize) -> Step + Send + 'static) -> FakeNode {
     let unplug = Arc::clone(unplug);
     FakeNode::start_with_rule(move |asked| match (asked.target.as_str(), operations(asked)) {

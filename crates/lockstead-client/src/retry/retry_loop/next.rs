@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use super::open::Stage;
-use super::{Copies, SILENCE, Tries};
+use super::{Copies, RetryLoop, SILENCE};
 use crate::platform::endpoint::Endpoint;
 use crate::transport::exchange::{ANSWER_GRACE, Connection};
 
@@ -60,7 +60,7 @@ impl Pace {
     }
 }
 
-impl Tries<'_> {
+impl RetryLoop<'_> {
     /// Whichever is due first: a try at a node that has none, or a repeat.
     pub(super) fn next(&self, paused_until: Option<Instant>, repeats_paused_until: Instant) -> Option<Next> {
         let open = &self.open;

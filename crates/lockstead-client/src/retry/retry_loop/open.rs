@@ -66,10 +66,10 @@ impl Open<'_> {
 pub(super) async fn unless_late(
     mut answer: Answering<'_>,
     wait: Duration,
-    patience: Duration,
+    grace: Duration,
     sending: Arc<Sending>,
 ) -> Result<Answer<'_>, Failure> {
-    let connect_time = wait.min(SILENCE) + patience;
+    let connect_time = wait.min(SILENCE) + grace;
     if let Some(answer) = within(connect_time, &mut answer).await {
         return answer;
     }
