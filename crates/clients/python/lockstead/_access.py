@@ -5,8 +5,8 @@ import re
 import ssl
 from collections.abc import Container
 
-from . import _log
-from ._inputs import path, string
+from ._api.inputs import path, string
+from ._platform import log
 
 Path = str | os.PathLike[str]
 
@@ -34,7 +34,7 @@ class Access:
             if self.key or key_file:
                 raise ValueError("a key is only sent over https: use https endpoints, or no key (see LOCKSTEAD_KEY)")
             if self._file:
-                _log.warning("LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https")
+                log.warning("LOCKSTEAD_KEY_FILE is ignored: a key is only sent over https")
                 self._file = ""
             return
 

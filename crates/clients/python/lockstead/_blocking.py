@@ -16,15 +16,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, final
 
-from . import _green, _inputs
-from ._bell import Bell
+from ._api import inputs
+from ._api.inputs import Duration, Terms
 from ._calls import Calls
-from ._guard import Guard, release_orphan
-from ._hold import Ending, Hold
-from ._inputs import Duration, Terms
-from ._interrupts import is_entering_with
-from ._registry import Claim
-from ._steps import NAP_MAX, Wait, checked, now, pause, run
+from ._guard.guard import Guard, release_orphan
+from ._platform import greenlets
+from ._platform.interrupts import is_entering_with
+from ._platform.steps import NAP_MAX, Wait, checked, now, pause, run
+from ._platform.waker import Bell
+from ._registry.registry import Claim
+from ._renewer.hold import Ending, Hold
 from .errors import Error
 
 
@@ -60,7 +61,7 @@ class _WatchedExit:
         if lock is None:
             return self._method
         bound = lock._bound_exit() or functools.partial(self._method, lock)
-        lock._bound_exits[_green.thread_mark()] = weakref.ref(bound)
+        lock._bound_exits[greenlets.thread_mark()] = weakref.ref(bound)
         return bound
 
 
@@ -89,8 +90,8 @@ class Lock(Guard):
 
     def wait_until_lost(self, timeout: Duration | None = math.inf) -> bool:
         """Waits until the lock is lost or released, at most `timeout` seconds. Returns whether it is lost."""
-        end = math.inf if timeout is None else now() + _inputs.seconds("timeout", timeout)
-        if _green.library():
+        end = math.inf if timeout is None else now() + inputs.seconds("timeout", timeout)
+        if greenlets.library():
             self._wait_in_greenlet(end)
         else:
             self._wait_in_thread(end)
@@ -167,7 +168,7 @@ class Lock(Guard):
             raise
 
     def _bound_exit(self) -> Callable[..., None] | None:
-        reference = self._bound_exits.get(_green.thread_mark())
+        reference = self._bound_exits.get(greenlets.thread_mark())
         return reference() if reference else None
 
     def __enter__(self) -> Lock:

@@ -6,9 +6,9 @@ from typing import Any
 
 from ._access import Access
 from ._address import Address, parse
-from ._connections import Pool
-from ._host_names import HostNames, Targets
-from ._steps import now
+from ._platform.steps import now
+from ._transport.connections import Pool
+from ._transport.dns import HostNames, Targets
 
 # For so long a failure outweighs that an address is the leader's, or was given by the caller.
 FAILURE_COUNTS_FOR = 5.0

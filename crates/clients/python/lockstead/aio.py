@@ -5,12 +5,12 @@ from datetime import datetime
 from typing import Any
 
 from ._access import Path
+from ._api.decorator import decorator
+from ._api.inputs import Duration, Json, Labels, Names, declaration, terms
 from ._awaiting import AsyncLock, Taking, take, take_token
 from ._calls import TIMEOUT, Calls
-from ._decorator import decorator
-from ._inputs import Duration, Json, Labels, Names, declaration, terms
-from ._interrupts import is_called_by_with
-from ._loop import run
+from ._platform.event_loop import run
+from ._platform.interrupts import is_called_by_with
 from ._route import Route
 from ._watch import AsyncWatch
 

@@ -5,13 +5,13 @@ from datetime import datetime
 from typing import Any
 
 from ._access import Path
+from ._api.decorator import decorator
+from ._api.inputs import Duration, Json, Labels, Names, declaration, terms
 from ._blocking import Lock, take, take_token
 from ._calls import TIMEOUT, Calls
-from ._decorator import decorator
-from ._inputs import Duration, Json, Labels, Names, declaration, terms
-from ._interrupts import is_called_by_with
+from ._platform.interrupts import is_called_by_with
+from ._platform.steps import run
 from ._route import Route
-from ._steps import run
 from ._watch import Watch
 
 __all__ = ["Client", "Lock", "Watch"]

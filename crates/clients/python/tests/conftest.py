@@ -13,7 +13,7 @@ import pytest
 from support import Proxy
 
 import lockstead
-from lockstead import _zone
+from lockstead._jobs import zone
 
 
 @pytest.fixture
@@ -66,6 +66,6 @@ def localtime(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     target.write_bytes(next(file for file in files if file.exists()).read_bytes())
     link.symlink_to(target)
     monkeypatch.delenv("TZ", raising=False)
-    monkeypatch.setattr(_zone, "LOCALTIME", str(link))
-    monkeypatch.setattr(_zone, "TIMEZONE", str(tmp_path / "timezone"))
+    monkeypatch.setattr(zone, "LOCALTIME", str(link))
+    monkeypatch.setattr(zone, "TIMEZONE", str(tmp_path / "timezone"))
     return link

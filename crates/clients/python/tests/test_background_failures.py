@@ -9,7 +9,8 @@ from support import PATIENCE, eventually, output, refusal
 from test_renewals import lasting
 
 import lockstead
-from lockstead import _batch, _log, _renewer, _renewer_thread
+from lockstead._platform import log
+from lockstead._renewer import batch, renewer, thread
 
 
 def fail_once(monkeypatch, owner, attribute, when=lambda *_: True):
@@ -34,19 +35,19 @@ def expect_renewal(*locks):
         lock.release()
 
 
-@pytest.mark.parametrize(("owner", "attribute"), [(_renewer, "_Job"), (_renewer_thread, "Bell")])
+@pytest.mark.parametrize(("owner", "attribute"), [(renewer, "_Job"), (thread, "Bell")])
 def test_renewals_go_on_even_if_their_failure_cannot_be_logged(proxy, name, monkeypatch, owner, attribute):
     fail_once(monkeypatch, owner, attribute)
-    failed = fail_once(monkeypatch, _log, "failure")
+    failed = fail_once(monkeypatch, log, "failure")
     expect_renewal(lasting(proxy).lock(name, ttl=80))
     assert failed.is_set()
 
 
 def test_the_locks_of_a_batch_that_could_not_be_built_are_renewed(proxy, name, monkeypatch):
-    failed = fail_once(monkeypatch, _batch, "Batch")
+    failed = fail_once(monkeypatch, batch, "Batch")
     client = lasting(proxy)
     with monkeypatch.context() as held_back:  # The thread finds both locks due when it starts.
-        held_back.setattr(_renewer_thread, "start_thread", lambda *_: None)
+        held_back.setattr(thread, "start_thread", lambda *_: None)
         first = client.lock(f"{name}/1", ttl=80)
     expect_renewal(first, client.lock(f"{name}/2", ttl=80))
     assert failed.is_set()
@@ -77,7 +78,7 @@ def stalled_log(monkeypatch, caplog):
     yield
     assert not outcomes
     is_over.set()
-    eventually(lambda: outcomes and not _log._unsent)
+    eventually(lambda: outcomes and not log._unsent)
 
 
 def refuse_first_renewal(proxy):
@@ -113,7 +114,7 @@ def test_a_stalled_log_does_not_hide_a_loss(client, name):
 def test_a_loss_is_on_its_way_to_the_log_before_a_waiter_can_end_the_program(client, name, monkeypatch):
     lock = client.lock(name, ttl=80)
     steps = []
-    monkeypatch.setattr(_log, "warning", lambda _, loss, *__: name in loss and steps.append("queued"))
+    monkeypatch.setattr(log, "warning", lambda _, loss, *__: name in loss and steps.append("queued"))
     lock._hold.watchers.add(lambda: steps.append("woken"))
     lock._hold.lose("expired")
     assert steps == ["queued", "woken"]

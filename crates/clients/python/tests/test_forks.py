@@ -27,8 +27,8 @@ def test_a_child_never_gets_the_grant_of_its_parent_wherever_a_handler_forks(nam
         def fork_here(frame, event, _):
             global is_under_way
             file = os.path.basename(frame.f_code.co_filename)
-            is_under_way = is_under_way or file == "_ask.py"
-            if is_under_way and event == "return" and file in ("_calls.py", "_exchange.py", "_http.py") and fork():
+            is_under_way = is_under_way or file == "loop.py"
+            if is_under_way and event == "return" and file in ("_calls.py", "exchange.py", "http.py") and fork():
                 sys.setprofile(None)
         is_under_way = False
         client.get(name)
@@ -48,7 +48,7 @@ def test_a_child_never_gets_the_grant_of_its_parent_wherever_a_handler_forks(nam
 def test_a_child_does_not_repeat_a_release_that_its_exit_interrupts(name):
     code = """
         def fork_once(frame, event, _):
-            if frame.f_code.co_filename.endswith("_exchange.py"):
+            if frame.f_code.co_filename.endswith("exchange.py"):
                 sys.setprofile(None)
                 if fork(): sys.exit()
         lock = client.lock(name, ttl=600)

@@ -83,7 +83,7 @@ def test_waits_block_only_their_greenlet_and_only_the_holder_is_warned(run, name
 
 def test_a_queued_greenlet_is_woken_when_it_gets_a_place(run):
     code = """
-        lockstead._steps.WAKEUP_NAP_MAX = 3600
+        lockstead._platform.steps.WAKEUP_NAP_MAX = 3600
         client.get(name)
         takers = [spawn(lambda n=n: client.acquire(f"{name}/{n}", wait=3600)) for n in range(100)]
         with green.Timeout(60): print(len({token() for token in takers}))

@@ -12,7 +12,7 @@ import pytest
 from support import NODE, Asked, forward, output, response
 
 import lockstead
-from lockstead import _log
+from lockstead._platform import log
 
 NIGHTLY = {"schedule": "0 3 * * *", "zone": "UTC"}
 FIRST, SECOND = (datetime(2024, 7, day, 3, tzinfo=UTC) for day in (1, 2))
@@ -140,10 +140,10 @@ def test_warnings_of_grants_refusals_and_declarations_are_logged_and_escaped(kin
 
 
 def test_the_memory_of_warnings_is_bounded(monkeypatch, name):
-    monkeypatch.setattr(_log, "WARNED_MAX", 3)
+    monkeypatch.setattr(log, "WARNED_MAX", 3)
     for number in range(10):
-        _log.warn_once(f"{name} {number}")
-    assert 1 <= len(_log._warned) <= 3
+        log.warn_once(f"{name} {number}")
+    assert 1 <= len(log._warned) <= 3
 
 
 def test_a_paused_job_says_so(kind, result, client, name):

@@ -7,8 +7,8 @@ from support import output
 # The writer stays for an hour, so that no test depends on the machine's speed.
 TOOLS = """
 import contextvars, logging, queue, threading
-from lockstead import _log
-_log.WRITER_IDLE_MAX = 3600
+from lockstead._platform import log
+log.WRITER_IDLE_MAX = 3600
 request = contextvars.ContextVar("request", default=None)
 logged = queue.SimpleQueue()
 logger = logging.getLogger("lockstead")
@@ -17,7 +17,7 @@ def lose():
     lock = client.lock(f"{name}/{os.urandom(8).hex()}", ttl=80)
     lock._hold.lose("expired")
 def until_idle():
-    while _log._unsent or _log._writing[os.getpid()].locked(): time.sleep(0.01)
+    while log._unsent or log._writing[os.getpid()].locked(): time.sleep(0.01)
 def next_logged():
     found = logged.get(timeout=60)
     until_idle()
@@ -48,7 +48,7 @@ def test_each_loss_is_logged_with_the_context_variables_of_its_finder(name):
 
 def test_an_idle_writer_leaves(name):
     code = """
-        _log.WRITER_IDLE_MAX = 0.01
+        log.WRITER_IDLE_MAX = 0.01
         lose()
         writer, _ = next_logged()
         writer.join(60)
@@ -59,17 +59,17 @@ def test_an_idle_writer_leaves(name):
 
 def test_a_message_is_logged_wherever_it_meets_a_writer_that_is_leaving(name):
     code = """
-        _log.WRITER_IDLE_MAX = 0
+        log.WRITER_IDLE_MAX = 0
         def strike(frame, event, _):
             global steps_left
             if event == "c_return" and frame.f_globals is vars(_log):
                 steps_left -= 1
                 if steps_left == 0:
-                    with _log.deferred(): _log.warning("second")
+                    with log.deferred(): log.warning("second")
         threading.setprofile(strike)
         for steps in range(1, 1000):
             steps_left = steps
-            with _log.deferred(): _log.warning("first")
+            with log.deferred(): log.warning("first")
             next_logged()
             while any(thread.name == "lockstead-log" for thread in threading.enumerate()):
                 time.sleep(0.001)
@@ -82,7 +82,7 @@ def test_a_message_is_logged_wherever_it_meets_a_writer_that_is_leaving(name):
 
 def test_the_exit_does_not_wait_for_an_idle_writer(name):
     code = """
-        _log.EXIT_WAIT_MAX = 3600
+        log.EXIT_WAIT_MAX = 3600
         lose()
         print(next_logged()[0].is_alive())
     """

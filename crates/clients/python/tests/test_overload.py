@@ -12,14 +12,17 @@ import pytest
 from support import PATIENCE, eventually, forward, output, refusal
 
 import lockstead
-from lockstead import _ask, _calls, _chores, _steps
-from lockstead._admission import QUIET_MAX, Admission
-from lockstead._limit import LIMIT_FIRST, LIMIT_MIN, Limit
+from lockstead import _calls
+from lockstead._admission.admission import QUIET_MAX, Admission
+from lockstead._admission.limit import LIMIT_FIRST, LIMIT_MIN, Limit
+from lockstead._cleanup import queue
+from lockstead._platform import steps
+from lockstead._retry import loop
 
 
 def stay(_ticket):
     while True:
-        yield _steps.Wait(math.inf)
+        yield steps.Wait(math.inf)
 
 
 def occupy(admission, count):
@@ -75,8 +78,8 @@ def test_the_time_in_which_the_program_was_blocked_leaves_the_limit_as_it_is():
 def test_a_queued_thread_sleeps_for_long_unless_it_has_a_check_to_run():
     admission = Admission("acquires")
     _holders, (plain, checking) = occupy(admission, LIMIT_FIRST), occupy(admission, 2)
-    assert next(plain).nap > _steps.NAP_MAX
-    assert next(_steps.checked(checking, lambda: None)).nap <= _steps.NAP_MAX
+    assert next(plain).nap > steps.NAP_MAX
+    assert next(steps.checked(checking, lambda: None)).nap <= steps.NAP_MAX
 
 
 def test_places_go_in_order_and_a_caller_that_leaves_as_it_gets_one_passes_it_on():
@@ -104,7 +107,7 @@ def test_a_queued_caller_is_woken_when_it_gets_a_place(kind, name, monkeypatch):
         await asyncio.to_thread(holders.clear)
         await asyncio.wait_for(taking, PATIENCE)
 
-    monkeypatch.setattr(_steps, "WAKEUP_NAP_MAX", 1.5 * PATIENCE)
+    monkeypatch.setattr(steps, "WAKEUP_NAP_MAX", 1.5 * PATIENCE)
     asyncio.run(main())
 
 
@@ -212,15 +215,15 @@ def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, client, name, 
 def test_chores_are_bounded_take_turns_and_are_dropped_after_an_hour(monkeypatch):
     def attempt(number, _budget):
         tried.append(number)
-        yield _steps.Wait(math.inf)
+        yield steps.Wait(math.inf)
         raise lockstead.Unavailable
 
     def step():
         workers[:] = [worker for worker in workers if next(worker, None)]
 
     tried, workers = [], []
-    monkeypatch.setattr(_chores, "QUEUED_MAX", 10)
-    chores = _chores.Chores(SimpleNamespace(add=workers.append))
+    monkeypatch.setattr(queue, "QUEUED_MAX", 10)
+    chores = queue.Chores(SimpleNamespace(add=workers.append))
     for number in range(11):
         chores.repeat(functools.partial(attempt, number))
     step()
@@ -228,14 +231,14 @@ def test_chores_are_bounded_take_turns_and_are_dropped_after_an_hour(monkeypatch
     assert tried == [*range(8)]
     step()
     assert tried[8:] == [8, 9, *range(6)]
-    monkeypatch.setattr(_chores, "now", lambda: _steps.now() + 3601)
+    monkeypatch.setattr(queue, "now", lambda: steps.now() + 3601)
     step()
     step()
     assert not workers
 
 
 def test_a_release_does_not_pause_for_an_overloaded_node(proxy, client, name, monkeypatch):
-    monkeypatch.setattr(_ask, "ANSWER_MAX", 3600)
+    monkeypatch.setattr(loop, "ANSWER_MAX", 3600)
     overloaded = refusal(503, "overloaded", retry_after_ms=3_600_000)
     proxy.answer = lambda asked: overloaded if len(proxy.bodies("release")) == 1 else forward(asked).whole()
     lockstead.Client(proxy.url, timeout=PATIENCE).release(name, client.acquire(name, ttl=3600))

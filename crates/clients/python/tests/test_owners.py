@@ -10,7 +10,7 @@ import pytest
 from support import PATIENCE, eventually, forward, output, program
 
 import lockstead
-from lockstead import _registry
+from lockstead._registry import registry
 
 MINE = {"owner": "me", "ttl": 3600}
 
@@ -117,7 +117,7 @@ def test_a_dropped_guard_does_not_count_and_nothing_stays_behind(client, name):
         client.lock(name, **MINE).release()
         assert client.get(name) is not None
     assert client.get(name) is None
-    assert not _registry._table.get(name)
+    assert not registry._table.get(name)
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")

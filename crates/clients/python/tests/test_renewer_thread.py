@@ -10,14 +10,15 @@ from test_greenlets import PATCHES, QUIET
 from test_renewals import lasting
 
 import lockstead
-from lockstead import _bell, _renewer_thread
+from lockstead._platform import waker
+from lockstead._renewer import thread
 
 needs_proc = pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="needs the list of threads of Linux")
 
 # An idle thread stays for an hour here, so a program that waited for it would hang.
 TOOLS = """
 import multiprocessing, threading, warnings
-lockstead._renewer_thread.LINGER = lockstead._renewer_thread.END_MAX = 3600
+lockstead._renewer.thread.LINGER = lockstead._renewer.thread.END_MAX = 3600
 def threads(): return len(os.listdir("/proc/self/task"))
 def take_two():
     for _ in range(2):
@@ -50,16 +51,16 @@ def take(client, name, count):
 
 @pytest.fixture
 def long_linger(monkeypatch):
-    monkeypatch.setattr(_renewer_thread, "LINGER", 3600)
-    monkeypatch.setattr(_renewer_thread, "END_MAX", 3600)
+    monkeypatch.setattr(thread, "LINGER", 3600)
+    monkeypatch.setattr(thread, "END_MAX", 3600)
 
 
 @pytest.mark.usefixtures("long_linger")
 def test_locks_in_a_row_neither_start_nor_wake_a_thread(client, name, monkeypatch):
     take(client, name, 2)
     eventually(client._calls._background.thread._running.locked)
-    starts = count_calls(monkeypatch, _renewer_thread, "start_thread")
-    rings = count_calls(monkeypatch, _bell.Bell, "ring")
+    starts = count_calls(monkeypatch, thread, "start_thread")
+    rings = count_calls(monkeypatch, waker.Bell, "ring")
     take(client, name, 20)
     assert (len(starts), len(rings)) == (0, 0)
 
@@ -69,7 +70,7 @@ def test_a_lock_that_is_due_before_the_end_of_a_nap_wakes_the_thread(proxy, name
     client = lasting(proxy)
     take(client, name, 2)
     eventually(lambda: client._calls._background.thread._bell)
-    rings = count_calls(monkeypatch, _bell.Bell, "ring")
+    rings = count_calls(monkeypatch, waker.Bell, "ring")
     with client.lock(name, ttl=80):
         assert rings
 

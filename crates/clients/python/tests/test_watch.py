@@ -11,7 +11,8 @@ import pytest
 from support import PATIENCE, Proxy, eventually, response
 
 import lockstead
-from lockstead import _connections, _events, _stream
+from lockstead import _events
+from lockstead._transport import connections
 
 NAME = "ü\u2028🔒"
 HOLD = json.dumps({"name": NAME, "fence": 7, "why": "new reason"}, ensure_ascii=False)
@@ -55,7 +56,7 @@ def test_bytes_may_come_one_by_one(proxy, kind, take, monkeypatch, line_end):
         except BlockingIOError:
             return None
 
-    monkeypatch.setattr(_connections.Connection, "receive", one_byte)
+    monkeypatch.setattr(connections.Connection, "receive", one_byte)
     play(proxy, chunked(f"{STATE}: alive\n\n{ENDED}".replace("\n", line_end), 17))
     watch = kind(proxy.url).watch(NAME)
     assert take(watch) == lockstead.WatchEvent("state", "1")
@@ -101,7 +102,7 @@ def test_an_outage_is_reported_once_and_a_stream_without_a_block_does_not_end_it
 
 
 def test_a_silent_stream_is_left(proxy, take, monkeypatch):
-    monkeypatch.setattr(_stream, "SILENCE_MAX", 0.2)
+    monkeypatch.setattr("lockstead._watch.stream.SILENCE_MAX", 0.2)
     play(proxy, stream(STATE), stream(ENDED))
     watch = lockstead.Client(proxy.url).watch("a")
     assert [take(watch).id, take(watch).id] == ["1", "9"]
@@ -129,9 +130,9 @@ def test_a_wrong_argument_raises_at_once(kind, wrong):
 
 def test_a_dropped_watch_closes_its_connection(proxy, kind, take):
     play(proxy, stream(STATE))
-    before, watch = set(_connections._open), kind(proxy.url).watch("a")
+    before, watch = set(connections._open), kind(proxy.url).watch("a")
     take(watch)
-    (connection,) = set(_connections._open) - before
+    (connection,) = set(connections._open) - before
     del watch
     assert connection.socket.fileno() == -1
 

@@ -7,7 +7,7 @@ import pytest
 from support import forward, refusal, response
 
 import lockstead
-from lockstead import _zone
+from lockstead._jobs import zone
 
 NOON = datetime(2024, 7, 1, 12, tzinfo=UTC)
 
@@ -38,29 +38,29 @@ def test_a_job_follows_the_clock_of_a_container_whose_utc_file_is_tokyo_s(kind, 
 )
 def test_the_rule_is_the_last_line_of_a_zone_file(localtime, content, rule):
     localtime.write_bytes(content)
-    assert _zone.host_zone() == ("Etc/UTC", rule)
+    assert zone.host_zone() == ("Etc/UTC", rule)
 
 
 def test_the_clock_shows_utc_if_the_zone_file_is_empty(localtime):
     localtime.unlink()
     localtime.touch()
     localtime.with_name("timezone").write_text("Asia/Tokyo\n")
-    assert _zone.host_zone() == ("Asia/Tokyo", "UTC0")
+    assert zone.host_zone() == ("Asia/Tokyo", "UTC0")
 
 
 def test_a_stale_name_beside_a_copied_file_is_a_guess_too(localtime):
     localtime.unlink()
     localtime.write_bytes(b"TZif2\nUTC0\n")
     localtime.with_name("timezone").write_text("Europe/Berlin\n")
-    assert _zone.host_zone() == ("Europe/Berlin", "UTC0")
+    assert zone.host_zone() == ("Europe/Berlin", "UTC0")
 
 
 def test_without_a_zone_file_unix_is_on_utc_and_windows_must_say(localtime, monkeypatch):
     localtime.unlink()
-    assert _zone.host_zone() == ("UTC", None)
+    assert zone.host_zone() == ("UTC", None)
     monkeypatch.setattr(sys, "platform", "win32")
     with pytest.raises(ValueError, match="pass zone"):
-        _zone.host_zone()
+        zone.host_zone()
 
 
 @pytest.mark.parametrize(

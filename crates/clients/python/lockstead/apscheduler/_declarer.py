@@ -4,10 +4,10 @@ import threading
 from collections.abc import Hashable
 from dataclasses import dataclass
 
-from .. import _log
-from .._inputs import Json
+from .._api.inputs import Json
+from .._platform import log
+from .._platform.steps import run
 from .._route import Route
-from .._steps import run
 from ..errors import Error, Unavailable
 
 PAUSE_MIN = 0.5
@@ -79,13 +79,13 @@ def _is_answered(declaration: _Declaration) -> bool:
         next_period = run(declaration.route.calls().declare_job(declaration.request))
     except Unavailable as error:
         if not declaration.has_warned:
-            _log.warn_aloud(f"the job {name!r} is not declared yet, and the client keeps trying: {error}")
+            log.warn_aloud(f"the job {name!r} is not declared yet, and the client keeps trying: {error}")
         declaration.has_warned = True
         return False
     except Error as error:
-        _log.warn_aloud(f"the job {name!r} could not be declared: {error}")
+        log.warn_aloud(f"the job {name!r} could not be declared: {error}")
     except Exception as error:  # noqa: BLE001 The other jobs must still be declared.
-        _log.failure(f"the job {name!r} could not be declared", error)
+        log.failure(f"the job {name!r} could not be declared", error)
     else:
-        _log.info("the job %r is declared, and runs first at %s", name, next_period.isoformat())
+        log.info("the job %r is declared, and runs first at %s", name, next_period.isoformat())
     return True

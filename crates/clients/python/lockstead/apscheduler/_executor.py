@@ -25,8 +25,10 @@ from apscheduler.job import Job
 from apscheduler.schedulers.base import BaseScheduler
 from apscheduler.triggers.cron import CronTrigger
 
-from .. import _inputs, _log, _work
-from .._inputs import Duration, Json, Terms
+from .._api import inputs
+from .._api.inputs import Duration, Json, Terms
+from .._jobs import returned_work
+from .._platform import log
 from .._route import Route
 from ._declarer import Declarer
 from ._runs import WAIT, await_in_loop, await_in_new_loop, take_period
@@ -47,12 +49,12 @@ class Work(NamedTuple):
     overdue_after: Duration | None
 
     def declaration(self, trigger: CronTrigger) -> Json:
-        return _inputs.declaration(self.lock_name, schedule_of(trigger), zone_of(trigger), self.overdue_after)
+        return inputs.declaration(self.lock_name, schedule_of(trigger), zone_of(trigger), self.overdue_after)
 
     def terms(self, trigger: CronTrigger, at: datetime) -> Terms:
         share: dict[str, Any] = {"shared": False, "limit": None, "permits": None, "also": None}
         schedule, zone = schedule_of(trigger), zone_of(trigger)
-        return _inputs.terms(self.lock_name, 30.0, WAIT, **share, schedule=schedule, zone=zone, at=at)
+        return inputs.terms(self.lock_name, 30.0, WAIT, **share, schedule=schedule, zone=zone, at=at)
 
 
 def job_function(*_args: object, **_kwargs: object) -> NoReturn:
@@ -189,7 +191,7 @@ class Executor(BaseExecutor):  # type: ignore[misc]
         if lock is None:
             return None
         with lock:
-            return _work.finish(work.function(*args, **kwargs), wait_for)
+            return returned_work.finish(work.function(*args, **kwargs), wait_for)
 
     def _route_for(self, work: Work) -> Route:
         """A job that only a job store remembers gets the client of the first job that was added."""
@@ -226,12 +228,12 @@ class Executor(BaseExecutor):  # type: ignore[misc]
         if self._owner(self._scheduler, work.lock_name) in (None, key):
             self._owners[work.lock_name] = key
         else:  # A job store has brought it along, so `add` could not refuse it.
-            _log.warn_once(_same_name(work.lock_name))
+            log.warn_once(_same_name(work.lock_name))
         try:
             declaration = work.declaration(job.trigger)
         except ValueError as error:
             self._declarer.forget(key)
-            _log.warn_aloud(f"the job {work.lock_name!r} will fail at each run: {error}")
+            log.warn_aloud(f"the job {work.lock_name!r} will fail at each run: {error}")
             return
         if job.trigger.start_date and job.trigger.start_date > datetime.now(UTC):
             self._declarer.forget(key)

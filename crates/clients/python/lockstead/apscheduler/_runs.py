@@ -7,12 +7,14 @@ from typing import Any
 
 from apscheduler.triggers.cron import CronTrigger
 
-from .. import _blocking, _log, _work
+from .. import _blocking
+from .._api.inputs import Terms
 from .._blocking import Lock
 from .._calls import Calls
-from .._inputs import Terms
-from .._loop import call_soon
-from .._steps import now
+from .._jobs import returned_work
+from .._platform import log
+from .._platform.event_loop import call_soon
+from .._platform.steps import now
 from ..errors import AlreadyDone, Held
 
 # How long a host stands by, in case the host that has the lock fails.
@@ -41,7 +43,7 @@ def take_period(calls: Calls, terms: Terms, trigger: CronTrigger, is_wait_over: 
         is_running = held.period and held.holder_period and held.holder_period >= held.period
         if not is_running and not isinstance(held, AlreadyDone):
             raise  # An earlier run may hang.
-        _log.info("this host skips the job %s", held)
+        log.info("this host skips the job %s", held)
         if isinstance(held, AlreadyDone) and held.paused is None:
             _warn_if_early(held, terms, trigger)
         return None
@@ -53,7 +55,7 @@ def _warn_if_early(done: AlreadyDone, terms: Terms, trigger: CronTrigger) -> Non
     if not (at and done.period and done.next_period):
         return
     if done.next_period - at < at - done.period and trigger.get_next_fire_time(None, at) == at:
-        _log.warn_aloud(
+        log.warn_aloud(
             f"the job {terms.names[0]!r} is skipped at {at.isoformat()}, because the nodes expect it at "
             f"{done.next_period.isoformat()}: their zone data differs from Python's, so update the older one"
         )
@@ -75,7 +77,7 @@ def _wait_for_lock(calls: Calls, terms: Terms, is_wait_over: Callable[[], bool])
 
 
 def await_in_new_loop(awaitable: Awaitable[Any]) -> object:
-    return asyncio.run(_work.finish_async(awaitable))
+    return asyncio.run(returned_work.finish_async(awaitable))
 
 
 def await_in_loop(loop: asyncio.AbstractEventLoop, stopping: threading.Event, awaitable: Awaitable[Any]) -> object:
@@ -88,7 +90,7 @@ def await_in_loop(loop: asyncio.AbstractEventLoop, stopping: threading.Event, aw
     ended, was_cut_short = threading.Event(), threading.Event()
 
     def start() -> None:
-        tasks.append(loop.create_task(_work.finish_async(awaitable)))
+        tasks.append(loop.create_task(returned_work.finish_async(awaitable)))
         tasks[0].add_done_callback(lambda _: ended.set())
 
     def cancel() -> None:
@@ -109,7 +111,7 @@ def await_in_loop(loop: asyncio.AbstractEventLoop, stopping: threading.Event, aw
             raise RuntimeError("the scheduler's shutdown has cancelled the job, so it doesn't count as done")
         return result
     if not tasks:
-        _work.discard(awaitable)
+        returned_work.discard(awaitable)
     raise RuntimeError("the scheduler's event loop ended before the job did")
 
 

@@ -8,8 +8,8 @@ from datetime import UTC, date
 
 from apscheduler.triggers.cron import CronTrigger
 
-from .. import _zone
-from .._zone import Zone
+from .._jobs import zone
+from .._jobs.zone import Zone
 
 WEEK = [date.fromisocalendar(2024, 1, day) for day in range(1, 8)]
 
@@ -44,21 +44,21 @@ def schedule_of(trigger: CronTrigger) -> str:
 
 def zone_of(trigger: CronTrigger) -> Zone:
     """The zone in which the trigger fires, which is from `zoneinfo` or from `pytz`."""
-    zone = trigger.timezone
-    name = "UTC" if zone == UTC else getattr(zone, "key", None) or getattr(zone, "zone", None)
+    tzinfo = trigger.timezone
+    name = "UTC" if tzinfo == UTC else getattr(tzinfo, "key", None) or getattr(tzinfo, "zone", None)
     if name is None or name == "local":
-        raise ValueError(f"the trigger's time zone {zone} has no IANA name: pass one, as in timezone='Europe/Berlin'")
-    if not isinstance(zone, zoneinfo.ZoneInfo):
+        raise ValueError(f"the trigger's time zone {tzinfo} has no IANA name: pass one, as in timezone='Europe/Berlin'")
+    if not isinstance(tzinfo, zoneinfo.ZoneInfo):
         return Zone(name)
     # The periods must be the trigger's times. So the host's rule counts only if the trigger has read the host's file.
-    return _as_first_seen.setdefault(zone, _zone.guess(name) if _is_localtime(name) else Zone(name))
+    return _as_first_seen.setdefault(tzinfo, zone.guess(name) if _is_localtime(name) else Zone(name))
 
 
 def _is_localtime(name: str) -> bool:
     """Whether `zoneinfo` reads this zone from the file that /etc/localtime links to. A mount may have replaced it."""
     for folder in zoneinfo.TZPATH:
         with suppress(OSError):
-            return os.path.samefile(os.path.join(folder, name), _zone.LOCALTIME)
+            return os.path.samefile(os.path.join(folder, name), zone.LOCALTIME)
     return False
 
 

@@ -1,0 +1,1 @@
+"""The object that stands for a held lock, its release and its keep."""

@@ -1,0 +1,1 @@
+"""The clock, the log, threads, greenlets, event loops, forks and signals."""

@@ -1,0 +1,1 @@
+"""The bodies of requests, the meaning of responses, and plain value types."""

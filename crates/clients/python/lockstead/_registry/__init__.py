@@ -1,0 +1,1 @@
+"""The tokens that this process holds, and the header `lockstead-holds`."""
