@@ -23,7 +23,7 @@ from ._guard.guard import Guard, release_orphan
 from ._platform import greenlets
 from ._platform.interrupts import is_entering_with
 from ._platform.steps import NAP_MAX, Wait, checked, now, pause, run
-from ._platform.waker import Bell
+from ._platform.waker import Waker
 from ._registry.registry import Claim
 from ._renewer.hold import Ending, Hold
 from .errors import Error
@@ -144,17 +144,17 @@ class Lock(Guard):
     def _wait_in_greenlet(self, end: float) -> None:
         """The renewer is a real thread, which must not release a greenlet's mutex."""
         sockets = []
-        bell = None
+        waker = None
         with suppress(OSError):  # Without a free descriptor, a loss is still seen after a nap.
-            bell = Bell()
-            sockets.append(bell.interest)
-            self._hold.watchers.add(bell.ring)
+            waker = Waker()
+            sockets.append(waker.interest)
+            self._hold.watchers.add(waker.wake)
         try:
             while self.held and now() < end:
                 pause(Wait(min(end, self._hold.deadline), sockets))
         finally:
-            if bell:
-                self._hold.watchers.discard(bell.ring)
+            if waker:
+                self._hold.watchers.discard(waker.wake)
 
     def _finish(self, ending: Ending) -> None:
         if not self._is_to_be_ended(ending):

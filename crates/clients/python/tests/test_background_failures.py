@@ -35,7 +35,7 @@ def expect_renewal(*locks):
         lock.release()
 
 
-@pytest.mark.parametrize(("owner", "attribute"), [(renewer, "_Job"), (thread, "Bell")])
+@pytest.mark.parametrize(("owner", "attribute"), [(renewer, "_Task"), (thread, "Waker")])
 def test_renewals_go_on_even_if_their_failure_cannot_be_logged(proxy, name, monkeypatch, owner, attribute):
     fail_once(monkeypatch, owner, attribute)
     failed = fail_once(monkeypatch, log, "failure")

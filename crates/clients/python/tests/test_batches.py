@@ -53,7 +53,7 @@ class Program:
     def skip(self, seconds):
         self.skipped += seconds
         # A new lock wakes the renewer, which would nap for a second.
-        self.result(self.result(self.client.lock("bell", ttl=TTL)).release())
+        self.result(self.result(self.client.lock("waker", ttl=TTL)).release())
 
     def until(self, condition, pace=0):
         """`pace` is how far the clock moves between two looks."""

@@ -10,7 +10,7 @@ TOOLS = """
 import contextlib, re, warnings
 warnings.simplefilter("ignore", DeprecationWarning)
 def show():
-    header = lockstead._registry.caller_holds.header(lockstead._platform.caller.Taker(blocks=True), client._calls._cluster)
+    header = lockstead._registry.caller_holds.header(lockstead._platform.caller.Caller(blocks=True), client._calls._cluster)
     print(re.sub("[0-9]+", "N", header))
 """
 

@@ -74,8 +74,8 @@ def test_no_lock_or_place_is_left_wherever_a_handler_raises(client, name):
             if len(seen) == before:
                 break
         admissions = client._calls._admissions(blocks=True)
-        places = [[*one.line, *one._open] for one in (admissions.acquires, admissions.releases)]
-        print(len(guards) > 1, places, any(admissions.waiters._lines.values()))
+        places = [[*one.queue, *one._open] for one in (admissions.acquires, admissions.releases)]
+        print(len(guards) > 1, places, any(admissions.waiters._queues.values()))
         input()
     """
     with program(code, name) as process:

@@ -14,13 +14,13 @@ from support import PATIENCE, eventually, forward, output, refusal
 import lockstead
 from lockstead import _calls
 from lockstead._admission.admission import QUIET_MAX, Admission
-from lockstead._admission.limit import LIMIT_FIRST, LIMIT_MIN, Limit
+from lockstead._admission.limit import LIMIT_FIRST, LIMIT_MIN, AdmissionLimit
 from lockstead._cleanup import queue
 from lockstead._platform import steps
 from lockstead._retry import loop
 
 
-def stay(_ticket):
+def stay(_entry):
     while True:
         yield steps.Wait(math.inf)
 
@@ -38,7 +38,7 @@ def names(proxy, call):
 
 
 def test_one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back():
-    limit = Limit()
+    limit = AdmissionLimit()
     limit.note_answer(0, 0.001, keeps_back=False)
     for _ in range(LIMIT_FIRST):
         limit.note_answer(1, 5, keeps_back=True)
@@ -49,7 +49,7 @@ def test_one_pause_halves_the_limit_once_and_a_quiet_client_gets_it_back():
 
 
 def test_a_slow_disk_is_no_overload_but_an_old_grant_excuses_little():
-    limit = Limit()
+    limit = AdmissionLimit()
     limit.note_answer(0, 0.001, keeps_back=False)
     limit.note_grant(30_000, 29_700)
     limit.note_answer(1, 1.95, keeps_back=True)
@@ -61,7 +61,7 @@ def test_a_slow_disk_is_no_overload_but_an_old_grant_excuses_little():
 
 @pytest.mark.parametrize(("took", "is_normal"), [(0.3, True), (0.9, False)])
 def test_a_longer_route_is_normal_but_a_lasting_overload_is_not(took, is_normal):
-    limit = Limit()
+    limit = AdmissionLimit()
     limit.note_answer(0, 0.001, keeps_back=False)
     for second in range(1, 1000):
         limit.note_answer(second, second + took, keeps_back=True)
@@ -69,7 +69,7 @@ def test_a_longer_route_is_normal_but_a_lasting_overload_is_not(took, is_normal)
 
 
 def test_the_time_in_which_the_program_was_blocked_leaves_the_limit_as_it_is():
-    limit = Limit()
+    limit = AdmissionLimit()
     limit.note_answer(0, 0.001, keeps_back=False)
     limit.note_answer(1, 5, 3.9, keeps_back=True)
     assert limit.size == LIMIT_FIRST
@@ -87,11 +87,11 @@ def test_places_go_in_order_and_a_caller_that_leaves_as_it_gets_one_passes_it_on
     holders, queued = occupy(admission, LIMIT_FIRST), occupy(admission, 4)
     wakeups = [next(call).wakeup for call in queued]
     queued[1].close()
-    assert [wakeup.is_rung for wakeup in wakeups] == [False, False, False, False]
+    assert [wakeup.is_woken for wakeup in wakeups] == [False, False, False, False]
     holders[0].close()
-    assert [wakeup.is_rung for wakeup in wakeups] == [True, False, False, False]
+    assert [wakeup.is_woken for wakeup in wakeups] == [True, False, False, False]
     queued[0].close()
-    assert [wakeup.is_rung for wakeup in wakeups] == [True, False, True, False]
+    assert [wakeup.is_woken for wakeup in wakeups] == [True, False, True, False]
 
 
 def test_a_queued_caller_is_woken_when_it_gets_a_place(kind, name, monkeypatch):
@@ -103,7 +103,7 @@ def test_a_queued_caller_is_woken_when_it_gets_a_place(kind, name, monkeypatch):
             taking = asyncio.ensure_future(asyncio.to_thread(client.acquire, name))
         else:
             taking = asyncio.ensure_future(client.acquire(name))
-        await asyncio.to_thread(eventually, lambda: acquires.line[-1].admitted.listener)
+        await asyncio.to_thread(eventually, lambda: acquires.queue[-1].admitted.listener)
         await asyncio.to_thread(holders.clear)
         await asyncio.wait_for(taking, PATIENCE)
 
@@ -133,7 +133,7 @@ def test_a_busy_client_tries_without_a_wait_and_then_waits_without_a_place(proxy
         taking = threads.submit(busy.acquire, name, wait=math.inf)
         # The node already shows a waiter after the first try, whose answer may still be on its way.
         eventually(lambda: any(body["wait_ms"] for body in proxy.bodies("acquire")))
-        assert len(acquires.line) == len(others)
+        assert len(acquires.queue) == len(others)
     client.release(name, taking.result())
     first, *_, last = proxy.bodies("acquire")
     assert (first["wait_ms"], last["wait_ms"], last["request_id"]) == (0, 5_000, first["request_id"])
@@ -212,7 +212,7 @@ def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, client, name, 
     eventually(lambda: not list(client.list(name)))
 
 
-def test_chores_are_bounded_take_turns_and_are_dropped_after_an_hour(monkeypatch):
+def test_cleanup_tasks_are_bounded_take_turns_and_are_dropped_after_an_hour(monkeypatch):
     def attempt(number, _budget):
         tried.append(number)
         yield steps.Wait(math.inf)
@@ -223,9 +223,9 @@ def test_chores_are_bounded_take_turns_and_are_dropped_after_an_hour(monkeypatch
 
     tried, workers = [], []
     monkeypatch.setattr(queue, "QUEUED_MAX", 10)
-    chores = queue.Chores(SimpleNamespace(add=workers.append))
+    cleanup = queue.CleanupQueue(SimpleNamespace(add=workers.append))
     for number in range(11):
-        chores.repeat(functools.partial(attempt, number))
+        cleanup.repeat(functools.partial(attempt, number))
     step()
     step()
     assert tried == [*range(8)]

@@ -13,7 +13,7 @@ import lockstead
 
 
 def lasting(proxy, change=lambda asked, said: said.whole()):
-    """Makes each lock due for renewal at once, although it has a minute left. Ask for a TTL of 80 s."""
+    """Makes each lock due for renewal at once, although it has a minute left. RetryLoop for a TTL of 80 s."""
 
     def answer(asked):
         said = forward(asked)

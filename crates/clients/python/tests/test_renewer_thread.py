@@ -60,19 +60,19 @@ def test_locks_in_a_row_neither_start_nor_wake_a_thread(client, name, monkeypatc
     take(client, name, 2)
     eventually(client._calls._background.thread._running.locked)
     starts = count_calls(monkeypatch, thread, "start_thread")
-    rings = count_calls(monkeypatch, waker.Bell, "ring")
+    wakeups = count_calls(monkeypatch, waker.Waker, "wake")
     take(client, name, 20)
-    assert (len(starts), len(rings)) == (0, 0)
+    assert (len(starts), len(wakeups)) == (0, 0)
 
 
 @pytest.mark.usefixtures("long_linger")
 def test_a_lock_that_is_due_before_the_end_of_a_nap_wakes_the_thread(proxy, name, monkeypatch):
     client = lasting(proxy)
     take(client, name, 2)
-    eventually(lambda: client._calls._background.thread._bell)
-    rings = count_calls(monkeypatch, waker.Bell, "ring")
+    eventually(lambda: client._calls._background.thread._waker)
+    wakeups = count_calls(monkeypatch, waker.Waker, "wake")
     with client.lock(name, ttl=80):
-        assert rings
+        assert wakeups
 
 
 @pytest.mark.usefixtures("long_linger")

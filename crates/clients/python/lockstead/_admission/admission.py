@@ -1,10 +1,10 @@
 """The queues that keep a client's acquires and releases within their limits. A queued call costs the cluster nothing.
 
 Invariants:
-1. The calls that have a place or want one stand in one line, in order of arrival. The first ones have the places.
-2. Only a call itself joins the line or leaves it, each in one operation. So no place is ever on its way between two
+1. The calls that have a place or want one are in one queue, in order of arrival. The first ones have the places.
+2. Only a call itself joins the queue or leaves it, each in one operation. So no place is ever on its way between two
    calls, where an interruption could lose it.
-3. A call that has a place waits for no lock, and for no other place of that line.
+3. A call that has a place waits for no lock, and for no other place of that queue.
 """
 
 import _thread
@@ -16,8 +16,8 @@ from .._platform import greenlets
 from .._platform.steps import Steps, Wait, Wakeup, now
 from .._protocol.responses import UNMISTAKABLE, Answer
 from ..errors import Unavailable
-from .limit import Limit
-from .stalls import TICK, LagMeter, Ticker, tick_in_hub, tick_in_loop, tick_in_thread
+from .limit import AdmissionLimit
+from .stalls import TICK, StallMeter, Ticker, tick_in_hub, tick_in_loop, tick_in_thread
 from .waiters import Waiters
 
 # A client with more acquires open is busy.
@@ -27,76 +27,76 @@ TIME_LEFT_MIN = 1.0
 
 
 class Admission:
-    """A limit and its line. `what` names the calls, and `places_min` may give them more places than the limit does.
+    """A limit and its queue. `what` names the calls, and `places_min` may give them more places than the limit does.
 
     With a `ticker`, the time in which the program is blocked counts neither against the cluster nor against a queued call.
     """
 
     def __init__(self, what: str, places_min: Callable[[], float] = lambda: 0, ticker: Ticker = lambda _: None) -> None:
-        self.lag = LagMeter(ticker, lambda: len(self.line) > self.places)
-        self.limit = Limit()
-        self.line: list[Ticket] = []
+        self.stalls = StallMeter(ticker, lambda: len(self.queue) > self.places)
+        self.limit = AdmissionLimit()
+        self.queue: list[AdmissionEntry] = []
         # The latest trouble of a call since the last answer.
         self.trouble = ""
         self._what, self._places_min = what, places_min
-        # The calls in the line, and those that have left it to wait at a node.
-        self._open: set[Ticket] = set()
+        # The calls in the queue, and those that have left it to wait at a node.
+        self._open: set[AdmissionEntry] = set()
 
     @property
     def places(self) -> int:
         return int(max(self.limit.size, self._places_min()))
 
-    def run[T](self, end: float, call: Callable[[Ticket], Steps[T]], *, is_strict: bool = False) -> Steps[T]:
+    def run[T](self, end: float, call: Callable[[AdmissionEntry], Steps[T]], *, is_strict: bool = False) -> Steps[T]:
         """Runs a call once it has a place. Raises `Unavailable` if it has none shortly before the time `end`.
 
         If that end `is_strict`, it stays even if the program is blocked.
         """
-        ticket = Ticket(self)
+        entry = AdmissionEntry(self)
         try:
             try:
-                self._open.add(ticket)
-                ticket.is_busy = len(self._open) > QUIET_MAX
-                self.line.append(ticket)
-                yield from self._wait_for_place(ticket, end, is_strict)
-                ticket.begin()
-                return (yield from call(ticket))
+                self._open.add(entry)
+                entry.is_busy = len(self._open) > QUIET_MAX
+                self.queue.append(entry)
+                yield from self._wait_for_place(entry, end, is_strict)
+                entry.begin()
+                return (yield from call(entry))
             finally:
-                self._close(ticket)
+                self._close(entry)
         finally:  # A signal handler may have raised in the first one.
-            self._close(ticket)
+            self._close(entry)
 
     def admit(self) -> None:
         """Wakes the calls that have moved up to a place."""
-        for ticket in self.line[: self.places]:
-            if not ticket.admitted.is_rung:
-                ticket.admitted.ring()
+        for entry in self.queue[: self.places]:
+            if not entry.admitted.is_woken:
+                entry.admitted.wake()
 
-    def _wait_for_place(self, ticket: Ticket, end: float, is_strict: bool) -> Steps[None]:
-        if len(self.line) <= self.places:
-            return ticket.admitted.ring()
+    def _wait_for_place(self, entry: AdmissionEntry, end: float, is_strict: bool) -> Steps[None]:
+        if len(self.queue) <= self.places:
+            return entry.admitted.wake()
         # A call may always outlast its time by its last try, so even the shortest one can queue for a moment.
         give_up_at = max(end - TIME_LEFT_MIN, now() + TIME_LEFT_MIN)
-        self.lag.start()
+        self.stalls.start()
         # The time comes first: after a stall, an owner's release must not be sent when nobody waits for it any more.
-        while now() < (until := give_up_at if is_strict else give_up_at + ticket.excused):
-            if ticket.admitted.is_rung or ticket in self.line[: self.places]:
-                return ticket.admitted.ring()
-            yield Wait(max(until, now() + TICK), wakeup=ticket.admitted)
+        while now() < (until := give_up_at if is_strict else give_up_at + entry.excused):
+            if entry.admitted.is_woken or entry in self.queue[: self.places]:
+                return entry.admitted.wake()
+            yield Wait(max(until, now() + TICK), wakeup=entry.admitted)
         trouble = self.trouble
         raise Unavailable(
             "nothing was sent, because the cluster is overloaded or down: "
             f"it has not kept up with the earlier {self._what} of this client{f' ({trouble})' if trouble else ''}"
         )
 
-    def _close(self, ticket: Ticket) -> None:
-        if ticket.began is not None:
-            self.limit.halve_if_slow(ticket.began, now(), ticket.blocked)
-        self._open.discard(ticket)
-        ticket.leave()
+    def _close(self, entry: AdmissionEntry) -> None:
+        if entry.began is not None:
+            self.limit.halve_if_slow(entry.began, now(), entry.blocked)
+        self._open.discard(entry)
+        entry.leave()
 
 
-class Ticket:
-    """One call in an admission."""
+class AdmissionEntry:
+    """One call in the queue of an admission, before and while it has a place."""
 
     def __init__(self, admission: Admission) -> None:
         # Many others were open when it came.
@@ -107,28 +107,28 @@ class Ticket:
         # What was `excused` of its time in the queue. The call gets that much more time.
         self.extra_time = 0.0
         self._admission = admission
-        self._blocked_before = admission.lag.blocked
+        self._blocked_before = admission.stalls.blocked
         self._has_left = False
 
     @property
     def blocked(self) -> float:
         """For how long the program has been blocked since the call came, or since `begin`."""
-        return self._admission.lag.blocked - self._blocked_before
+        return self._admission.stalls.blocked - self._blocked_before
 
     @property
     def excused(self) -> float:
         """The part of `blocked` that doesn't count against the call."""
-        return max(0.0, self._admission.lag.excused - self._blocked_before)
+        return max(0.0, self._admission.stalls.excused - self._blocked_before)
 
     def begin(self) -> None:
         self.extra_time = self.excused
-        self._blocked_before = self._admission.lag.blocked
+        self._blocked_before = self._admission.stalls.blocked
         self.began = now()
 
     def note_trouble(self, trouble: str) -> None:
         """Keeps the trouble for the calls that are turned away."""
         self._admission.trouble = trouble
-        self._admission.lag.note_trouble()
+        self._admission.stalls.note_trouble()
 
     def note_grant(self, grant: Json) -> None:
         self._admission.limit.note_grant(grant["ttl_ms"], grant["expires_in_ms"])
@@ -137,10 +137,10 @@ class Ticket:
         """Gives up the place, if the leader has decided the request. The time of other refusals says nothing."""
         admission = self._admission
         if self.began is not None and (answer.status == 200 or answer.code in UNMISTAKABLE):
-            keeps_back = len(admission.line) > admission.places
+            keeps_back = len(admission.queue) > admission.places
             admission.limit.note_answer(self.began, now(), self.blocked, keeps_back=keeps_back)
             admission.trouble = ""
-            admission.lag.note_answer()
+            admission.stalls.note_answer()
             self.leave()
 
     def leave(self) -> None:
@@ -148,8 +148,8 @@ class Ticket:
         if self._has_left:
             return
         self.began = None
-        if self in self._admission.line:
-            self._admission.line.remove(self)
+        if self in self._admission.queue:
+            self._admission.queue.remove(self)
         self._admission.admit()
         self._has_left = True
 
@@ -184,7 +184,7 @@ class Groups:
         return known[1]
 
     def of_this_thread(self) -> Admissions:
-        """For the greenlets of this thread, or for the chores of the background thread."""
+        """For the greenlets of this thread, or for the cleanup tasks of the background thread."""
         known: Admissions | None = getattr(self._local, "of_thread", None)
         if known is None:
             known = self._local.of_thread = Admissions(tick_in_hub)

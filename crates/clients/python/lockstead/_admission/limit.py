@@ -19,7 +19,7 @@ COMMITS_PER_ANSWER = 3
 COMMIT_MAX = 0.4
 
 
-class Limit:
+class AdmissionLimit:
     """An estimate, so it does no harm if two threads update it at once and one update is lost."""
 
     def __init__(self) -> None:

@@ -21,7 +21,7 @@ TICK = 0.01
 Ticker = Callable[[Callable[[], bool]], None]
 
 
-class LagMeter:
+class StallMeter:
     """It measures from `start` on, for as long as `is_needed`. Threads may race in it, which only makes it count less."""
 
     def __init__(self, ticker: Ticker, is_needed: Callable[[], bool]) -> None:

@@ -6,15 +6,15 @@ from .._api.inputs import Json
 from .._cluster import Cluster
 from .._platform.steps import Steps
 from .._protocol.responses import CANCEL, Answer
-from .._retry.loop import ANSWER_MAX, Ask, Budget
+from .._retry.loop import ANSWER_MAX, Budget, RetryLoop
 
 # A caller waits for its cancel for so many seconds, plus so many round trips.
 CANCEL_WAIT = 0.5
 CANCEL_ROUND_TRIPS = 4
 
 
-class Leftovers:
-    """All copies of one request. Its id is never used again once `cancel` was called."""
+class CleanupCancel:
+    """The cancel of all copies of one request. The request's id is never used again once `send` was called."""
 
     def __init__(self, cluster: Cluster, request: Json, pid: int) -> None:
         self._request = request
@@ -27,17 +27,17 @@ class Leftovers:
         return os.getpid() != self._pid
 
     @property
-    def patience(self) -> float:
+    def timeout(self) -> float:
         """How long a caller waits for the cancel."""
         round_trip = max(self._cluster.round_trips.copy().values(), default=0.0)
         return min(CANCEL_WAIT + CANCEL_ROUND_TRIPS * round_trip, ANSWER_MAX)
 
-    def cancel(self, except_fence: int | None, budget: Budget) -> Steps[Answer]:
+    def send(self, except_fence: int | None, budget: Budget) -> Steps[Answer]:
         """Returns the answer to the cancel. After `Unavailable` it may be called again."""
         fields = ("name", "names", "any_of", "request_id")
         body = {field: self._request[field] for field in fields if field in self._request}
         if except_fence is not None:
             body["except_fence"] = except_fence
         # A second node is asked while the caller still waits.
-        _, answer = yield from Ask(self._cluster, CANCEL, body, budget, slow=self.patience / 2).run()
+        _, answer = yield from RetryLoop(self._cluster, CANCEL, body, budget, slow=self.timeout / 2).run()
         return answer

@@ -1,6 +1,7 @@
-"""The releases and cancels that go on without their caller. They run in the renewer's thread, also for asyncio.
+"""The queue of releases and cancels that go on without their caller.
 
-That thread is a daemon. So a chore outlives an event loop, and doesn't delay the program's exit.
+These tasks run in the renewer's thread, also for asyncio. That thread is a daemon. So a task outlives an event loop,
+and doesn't delay the program's exit.
 """
 
 import sys
@@ -20,33 +21,35 @@ CLEAN_UP_MAX = 1.0
 CLEAN_UP_POLL = 0.002
 QUEUED_MAX = 10_000
 UNDER_WAY_MAX = 8
-# How long a chore is tried before it makes room for the next one.
+# How long a task is tried before it makes room for the next one.
 TURN = 30.0
 # Far above the usual TTL, because no lock expires during an outage.
 AGE_MAX = 3600.0
 
 
-class _Queued(NamedTuple):
+class CleanupTask(NamedTuple):
+    """A release or a cancel that is repeated until a node answers."""
+
     attempt: Callable[[Budget], Steps[object]]
     since: float
 
 
-class Chores:
-    """Those of one client in one process. A chore that is dropped leaves its lock to expire."""
+class CleanupQueue:
+    """The cleanup tasks of one client in one process. A task that is dropped leaves its lock to expire."""
 
     def __init__(self, thread: RenewerThread) -> None:
         self._thread = thread
-        self._queue: deque[_Queued] = deque()
+        self._queue: deque[CleanupTask] = deque()
         # Only the thread uses this.
         self._under_way = 0
 
-    def run(self, chore: Callable[[], Steps[None]], within: float = CLEAN_UP_MAX) -> Steps[None]:
-        """Runs a chore where nothing interrupts it, and waits a moment for it, because the program may exit next."""
+    def run(self, task: Callable[[], Steps[None]], within: float = CLEAN_UP_MAX) -> Steps[None]:
+        """Runs a task where nothing interrupts it, and waits a moment for it, because the program may exit next."""
         done: list[bool] = []
 
         def steps() -> Steps[None]:
             try:
-                yield from quietly(chore())
+                yield from quietly(task())
             finally:
                 done.append(True)
 
@@ -65,7 +68,7 @@ class Chores:
     def repeat(self, attempt: Callable[[Budget], Steps[object]]) -> None:
         """Calls `attempt` in the background, and again for as long as it raises `Unavailable`."""
         if len(self._queue) < QUEUED_MAX:
-            self._queue.append(_Queued(attempt, now()))
+            self._queue.append(CleanupTask(attempt, now()))
             with suppress(RuntimeError):
                 self._start(self._work())
 
@@ -84,18 +87,18 @@ class Chores:
         finally:
             self._under_way -= 1
 
-    def _take_turn(self, chore: _Queued) -> Steps[None]:
-        if now() > chore.since + AGE_MAX:
+    def _take_turn(self, task: CleanupTask) -> Steps[None]:
+        if now() > task.since + AGE_MAX:
             return
         try:
-            yield from chore.attempt(Budget.of(TURN))
+            yield from task.attempt(Budget.of(TURN))
         except Unavailable:
             yield Wait(now() + SLOW)  # Some attempts fail at once, as after a certificate that is not trusted.
-            self._queue.append(chore)
+            self._queue.append(task)
 
 
-def quietly(chore: Steps[None]) -> Steps[None]:
+def quietly(task: Steps[None]) -> Steps[None]:
     try:
-        yield from chore
+        yield from task
     except Error as error:
         log.debug("cleaning up after a call has failed: %s", error)

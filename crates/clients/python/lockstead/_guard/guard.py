@@ -14,7 +14,7 @@ from typing import Literal, NamedTuple
 from .._api import inputs
 from .._calls import Calls
 from .._platform import log
-from .._platform.caller import Taker
+from .._platform.caller import Caller
 from .._platform.interrupts import is_entering_with, is_success
 from .._platform.steps import Steps, run
 from .._registry import registry
@@ -45,7 +45,7 @@ class Guard:
         self._hold = hold
         self._listing = Listing(hold, is_for_block=is_for_block)
         # The only caller that may be in `with` blocks on this guard. It is a dict because `setdefault` is atomic.
-        self._entrant: dict[None, Taker] = {}
+        self._entrant: dict[None, Caller] = {}
         # Outermost first. The block of a generator may outlast the blocks around it.
         self._open_blocks: list[_Block] = []
         # Whether the outermost block has succeeded, if it has ended before another.
@@ -83,7 +83,7 @@ class Guard:
             if not self._open_blocks:  # No `__exit__` will follow.
                 self._give_up_lost(self._hold.after_failure)
             raise self._hold.error()
-        caller = Taker(blocks=self._hold.taker.blocks)
+        caller = Caller(blocks=self._hold.caller.blocks)
         if not self._entrant.setdefault(None, caller).is_same(caller):
             raise NotHolder(
                 f"the lock {self.name!r} is in a `with` block of another thread, task or greenlet: "

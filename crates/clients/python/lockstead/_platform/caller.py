@@ -7,7 +7,7 @@ from collections.abc import Callable
 from . import greenlets
 
 
-class Taker:
+class Caller:
     """The caller at this moment. It keeps no task or greenlet alive, because those refer to their guards."""
 
     def __init__(self, *, blocks: bool) -> None:
@@ -25,10 +25,10 @@ class Taker:
     def is_task(self) -> bool:
         return self._task is not None
 
-    def is_same(self, other: Taker) -> bool:
+    def is_same(self, other: Caller) -> bool:
         return other._thread is self._thread and other._greenlet == self._greenlet and other._task == self._task
 
-    def holds_up(self, holder: Taker) -> bool:
+    def holds_up(self, holder: Caller) -> bool:
         """Whether `holder` stands still while this caller waits. A blocking call stops all tasks of its thread."""
         if not self.blocks and holder._task is not None:
             return holder._task == self._task

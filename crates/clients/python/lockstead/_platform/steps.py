@@ -34,15 +34,15 @@ class Interest(NamedTuple):
 
 
 class Wakeup:
-    """A signal from one call to another, given once. Unlike a `Bell` it needs no descriptor, so thousands can wait."""
+    """A signal from one call to another, given once. Unlike a `Waker` it needs no descriptor, so thousands can wait."""
 
     def __init__(self) -> None:
-        self.is_rung = False
-        # Whoever does the waiting sets this first, and looks at `is_rung` after that.
+        self.is_woken = False
+        # Whoever does the waiting sets this first, and looks at `is_woken` after that.
         self.listener: Callable[[], object] | None = None
 
-    def ring(self) -> None:
-        self.is_rung = True
+    def wake(self) -> None:
+        self.is_woken = True
         listener, self.listener = self.listener, None
         if listener:
             listener()
@@ -57,7 +57,7 @@ class Wait(NamedTuple):
 
     @property
     def end(self) -> float:
-        return -math.inf if self.wakeup and self.wakeup.is_rung else self.until
+        return -math.inf if self.wakeup and self.wakeup.is_woken else self.until
 
     @property
     def nap(self) -> float:
@@ -123,7 +123,7 @@ def _sleeper() -> tuple[Callable[[float], object], Callable[[], None]]:
     asleep.acquire()
 
     def wake() -> None:
-        with suppress(RuntimeError):  # Two threads may ring at once.
+        with suppress(RuntimeError):  # Two threads may call this at once.
             asleep.release()
 
     return lambda seconds: asleep.acquire(timeout=seconds), wake

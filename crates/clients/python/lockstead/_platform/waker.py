@@ -9,8 +9,8 @@ from contextlib import suppress
 from .steps import Interest
 
 
-class Bell:
-    """Its `interest` is ready from `ring` until `clear`. It stays open for as long as anybody could ring it.
+class Waker:
+    """Its `interest` is ready from `wake` until `clear`. It stays open for as long as anybody could call `wake`.
 
     A forked child leaves its descriptors alone: they lead to the parent, or the child has reused their numbers.
     """
@@ -25,7 +25,7 @@ class Bell:
             end.setblocking(False)
         self.interest = Interest(self._ends[0].fileno(), writes=False)
 
-    def ring(self) -> None:
+    def wake(self) -> None:
         if os.getpid() == self._pid:
             with suppress(BlockingIOError):
                 self._ends[1].send(b"\0")

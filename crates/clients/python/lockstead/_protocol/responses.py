@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from .._api.inputs import Json
 from .._platform.interrupts import is_from_handler
-from .._transport.exchange import Fault, Trouble
+from .._transport.exchange import Failure, Fault
 from .._transport.http import Response
 from ..errors import AlreadyDone, Error, Held, NotHolder, Refused
 
@@ -45,13 +45,13 @@ class Answer(NamedTuple):
         return self.status < 500 and self.status != 408
 
 
-def read(path: str, request: Json | None, response: Response, key: str) -> Answer | Trouble:
+def read(path: str, request: Json | None, response: Response, key: str) -> Answer | Failure:
     """The answer to a request, if the response is one."""
     body = json_object(response.body)
     return _read(path, request, response.status, body, key, is_signed=response.cluster is not None)
 
 
-def read_batch(path: str, requests: list[Json], response: Response) -> list[Answer | Trouble] | None:
+def read_batch(path: str, requests: list[Json], response: Response) -> list[Answer | Failure] | None:
     """The answers to a batch of calls to `path`, if the response has one for each."""
     answers = (json_object(response.body) or {}).get("answers")
     if response.status != 200 or not isinstance(answers, list) or len(answers) != len(requests):
@@ -59,14 +59,14 @@ def read_batch(path: str, requests: list[Json], response: Response) -> list[Answ
     return [
         _read(path, request, answer["status"], answer["body"], key="", is_signed=response.cluster is not None)
         if isinstance(answer, dict) and _is_count(answer.get("status")) and isinstance(answer.get("body"), dict)
-        else Trouble(Fault.PASSING, "not an answer of a Lockstead node")
+        else Failure(Fault.PASSING, "not an answer of a Lockstead node")
         for request, answer in zip(requests, answers, strict=True)
     ]
 
 
 def _read(
     path: str, request: Json | None, status: int, body: Json | None, key: str, *, is_signed: bool
-) -> Answer | Trouble:
+) -> Answer | Failure:
     # A node has no cluster id before it has joined, and a proxy may answer /livez itself.
     if status == 200 and body is not None and (is_signed or path == LIVEZ) and _is_answer_to(path, request, body):
         return Answer(status, "", body)
@@ -81,14 +81,14 @@ def _read(
 
     fault = Fault.PASSING if status in (408, 429) or status >= 500 else Fault.STRANGER
     if is_signed:  # Most likely a proxy has damaged a node's answer.
-        return Trouble(Fault.PASSING, f"HTTP {status}, but not a whole answer of a Lockstead node")
+        return Failure(Fault.PASSING, f"HTTP {status}, but not a whole answer of a Lockstead node")
     said = f" ({_quoted(message, key)})" if isinstance(message, str) else ""
-    return Trouble(fault, f"HTTP {status}, but not from a Lockstead node{said}")
+    return Failure(fault, f"HTTP {status}, but not from a Lockstead node{said}")
 
 
-def as_trouble(answer: Answer) -> Trouble:
+def as_failure(answer: Answer) -> Failure:
     """An answer that doesn't decide."""
-    return Trouble(Fault.PASSING, printable(answer.body["message"]), answer.code in UNCHANGED)
+    return Failure(Fault.PASSING, printable(answer.body["message"]), answer.code in UNCHANGED)
 
 
 def retry_after(answer: Answer) -> float:

@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
 from .._api.inputs import Terms
-from .._cleanup.cancel import Leftovers
+from .._cleanup.cancel import CleanupCancel
 from .._cluster import Cluster
-from .._platform.caller import Taker
+from .._platform.caller import Caller
 from .._platform.steps import Steps, now
 from .._renewer.hold import KEPT_MIN, Hold
 from .table import Table
@@ -24,10 +24,10 @@ from .table import Table
 class Claim:
     """An acquire under way, and what would have to be undone if it ended now."""
 
-    def __init__(self, terms: Terms, cluster: Cluster, taker: Taker, *, is_for_guard: bool) -> None:
-        self.terms, self.cluster, self.taker, self.is_for_guard = terms, cluster, taker, is_for_guard
-        # The request, for as long as a copy of it may have a grant or a place in the queue.
-        self.leftovers: Leftovers | None = None
+    def __init__(self, terms: Terms, cluster: Cluster, caller: Caller, *, is_for_guard: bool) -> None:
+        self.terms, self.cluster, self.caller, self.is_for_guard = terms, cluster, caller, is_for_guard
+        # The cancel of the request, for as long as a copy of it may have a grant or a place in the queue.
+        self.cancel: CleanupCancel | None = None
         self.hold: Hold | None = None
         # The header `lockstead-holds`. Only an acquire with a wait has one.
         self.caller_holds = ""
@@ -38,19 +38,19 @@ class Claim:
 class Release:
     """A release in flight. Without a `hold` it is one by the bare token, whose owner may be anybody."""
 
-    def __init__(self, cluster: Cluster, patience: float, hold: Hold | None = None, sender: object = None) -> None:
+    def __init__(self, cluster: Cluster, timeout: float, hold: Hold | None = None, sender: object = None) -> None:
         self.cluster, self.hold, self.sender = cluster, hold, sender
         # Nobody waits for it after this, in case an interruption has left it behind.
-        self.until = now() + patience
+        self.until = now() + timeout
         # For one that was put off: how to send it, until somebody does.
         self.send_late: Callable[[Release], Steps[None]] | None = None
 
 
-class Debt(NamedTuple):
+class DeferredRelease(NamedTuple):
     """The release that ended guards of one token have left to others. `hold` is that of the latest."""
 
     hold: Hold
-    patience: float
+    timeout: float
     send_late: Callable[[Release], Steps[None]]
     kept_until: float = -math.inf
     # Not after a guard of the token was lost or dropped: its work may go on, and the lock's `delay` protects that.
@@ -58,7 +58,7 @@ class Debt(NamedTuple):
     is_owed: bool = True
 
 
-Entry = Hold | Claim | Release | Debt
+Entry = Hold | Claim | Release | DeferredRelease
 Entries = frozenset[Entry]
 
 _table: Table[Entry] = Table()
@@ -126,19 +126,19 @@ def withdraw(claim: Claim, unused: Hold | None = None) -> list[Release]:
     return [entry for entry in entries if isinstance(entry, Release) and entry.sender is claim and entry.send_late]
 
 
-def leave(debt: Debt) -> Release | None:
+def leave(deferred: DeferredRelease) -> Release | None:
     """Ends a guard with an owner. Returns the release if this guard has to send it; call `finish` after that."""
-    hold = debt.hold
+    hold = deferred.hold
     holds(hold.name, hold.cluster)  # This drops those that have expired unnoticed.
 
-    def with_debt(entries: Entries) -> Entries:
+    def with_deferred(entries: Entries) -> Entries:
         if hold not in entries:
             return entries
-        earlier = _debts(entries, hold.token)
-        kept_until = max(one.kept_until for one in [debt, *earlier])
-        return entries.difference([hold], earlier) | {debt._replace(kept_until=kept_until)}
+        earlier = _deferred_of(entries, hold.token)
+        kept_until = max(one.kept_until for one in [deferred, *earlier])
+        return entries.difference([hold], earlier) | {deferred._replace(kept_until=kept_until)}
 
-    entries = _change(hold, with_debt)
+    entries = _change(hold, with_deferred)
     return next((entry for entry in entries if isinstance(entry, Release) and entry.hold is hold is entry.sender), None)
 
 
@@ -189,21 +189,21 @@ def _change(sender: Hold | Claim, change: Callable[[Entries], Entries]) -> Entri
 
 
 def _settled(entries: Entries, sender: Hold | Claim) -> Entries:
-    """Turns each debt that nobody can take over any more into a release for `sender` to send, or drops it."""
+    """Gives `sender` each deferred release that nobody can take over any more, or drops it."""
     for entry in entries:
         # Only interruptions leave these two behind.
         if isinstance(entry, Hold) and (entry.lost_reason or (entry.is_given_up and entry.deadline < now())):
             entries = _without_guard(entries, entry)
         elif isinstance(entry, Release) and entry.until < now():
             entries -= {entry}
-    for debt in entries:
-        if isinstance(debt, Debt) and not any(_may_take_over(entry, debt.hold) for entry in entries):
-            entries -= {debt}
+    for deferred in entries:
+        if isinstance(deferred, DeferredRelease) and not any(_may_take_over(entry, deferred.hold) for entry in entries):
+            entries -= {deferred}
             # After the guard's deadline, another program with that owner may have the token.
-            is_in_time = debt.hold is sender or now() < debt.hold.deadline
-            if debt.is_owed and is_in_time and debt.kept_until - now() < KEPT_MIN:
-                release = Release(debt.hold.cluster, debt.patience, debt.hold, sender)
-                release.send_late = debt.send_late
+            is_in_time = deferred.hold is sender or now() < deferred.hold.deadline
+            if deferred.is_owed and is_in_time and deferred.kept_until - now() < KEPT_MIN:
+                release = Release(deferred.hold.cluster, deferred.timeout, deferred.hold, sender)
+                release.send_late = deferred.send_late
                 entries |= {release}
     return entries
 
@@ -213,12 +213,12 @@ def _without_guard(entries: Entries, hold: Hold) -> Entries:
 
 
 def _without_owing(entries: Entries, token: str) -> Entries:
-    debts = _debts(entries, token)
-    return entries.difference(debts).union(debt._replace(is_owed=False) for debt in debts)
+    found = _deferred_of(entries, token)
+    return entries.difference(found).union(deferred._replace(is_owed=False) for deferred in found)
 
 
-def _debts(entries: Entries, token: str) -> list[Debt]:
-    return [entry for entry in entries if isinstance(entry, Debt) and entry.hold.token == token]
+def _deferred_of(entries: Entries, token: str) -> list[DeferredRelease]:
+    return [entry for entry in entries if isinstance(entry, DeferredRelease) and entry.hold.token == token]
 
 
 def _may_take_over(entry: Entry, hold: Hold) -> bool:

@@ -10,7 +10,7 @@ from .._platform.steps import Steps, Wait, now
 from .._protocol import responses
 from .._protocol.responses import BATCH, RENEW, Answer
 from .._retry.loop import LOOKUP_POLL, Reply
-from .._transport.exchange import Exchange, Fault, Trouble
+from .._transport.exchange import Exchange, Failure, Fault
 from .._transport.http import Response, encode
 from .hold import Hold
 
@@ -81,11 +81,11 @@ class Batch:
                 return False
             yield Wait(end, [exchange.interest]) if exchange.interest else Wait(min(end, now() + LOOKUP_POLL))
 
-    def _judge(self, outcome: Response | Trouble) -> None:
+    def _judge(self, outcome: Response | Failure) -> None:
         cluster, address = self._cluster, self._exchange.address
         if self._is_slow:  # It was not silent after all, so the outcome decides.
             cluster.no_batches_until.pop(address, None)
-        if isinstance(outcome, Trouble):
+        if isinstance(outcome, Failure):
             if self._exchange.has_received:
                 cluster.has_failed(address)
                 self._pause(outcome.message)
@@ -117,7 +117,7 @@ class Batch:
             elif isinstance(answer, Answer) and answer.code == "not_holder":
                 if hold.is_active:  # Its own release may have overtaken the batch.
                     hold.lose("not_holder", str(responses.as_error(answer)))
-            elif isinstance(answer, Trouble) or answer.decides:
+            elif isinstance(answer, Failure) or answer.decides:
                 hold.goes_alone = True  # A single call may have a newer key.
 
     def _node_failed(self) -> None:

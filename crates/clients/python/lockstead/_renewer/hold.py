@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 from .._api.inputs import Json, Terms, ms
 from .._cluster import Cluster
 from .._platform import log
-from .._platform.caller import Taker
+from .._platform.caller import Caller
 from .._platform.steps import now
 from .._protocol.responses import time_of
 from .._retry.loop import SLOW, Reply
@@ -39,10 +39,10 @@ class Ending(NamedTuple):
 class Hold:
     """A grant. The guard that the caller has, and the renewer, both refer to it."""
 
-    def __init__(self, terms: Terms, cluster: Cluster, taker: Taker, reply: Reply) -> None:
+    def __init__(self, terms: Terms, cluster: Cluster, caller: Caller, reply: Reply) -> None:
         grant = reply.answer.body
         self.name: str = grant["name"]
-        self.terms, self.cluster, self.taker = terms.narrowed_to(self.name), cluster, taker
+        self.terms, self.cluster, self.caller = terms.narrowed_to(self.name), cluster, caller
         self.token: str = grant["token"]
         self.fence: int = grant["fence"]
         # The grant of an owner may have the longer TTL of an earlier acquire.

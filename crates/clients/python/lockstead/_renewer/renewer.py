@@ -16,7 +16,7 @@ from .._cluster import Cluster
 from .._platform import log
 from .._platform.steps import NAP_MAX, Steps, Wait, now
 from .._protocol.responses import RENEW, as_error
-from .._retry.loop import ANSWER_MAX, SLOW, Ask, Budget
+from .._retry.loop import ANSWER_MAX, SLOW, Budget, RetryLoop
 from ..errors import Error, NotHolder, Refused, Unavailable
 from . import batch
 from .hold import Hold
@@ -24,8 +24,8 @@ from .hold import Hold
 # Renewals and batches under way. Slow ones count only for the second limit, so that they don't hold up the others.
 PROMPT_MAX = 32
 UNDER_WAY_MAX = 64
-# Only this many renewals are brisk at a time, since each of their tries takes a file descriptor.
-BRISK_MAX = 8
+# Only this many renewals hedge eagerly at a time, because each of their tries takes a file descriptor.
+EAGER_MAX = 8
 # A renewal may start this much early, together with others. That saves waking up for each.
 EARLY_MAX = 0.05
 # A renewal joins a batch up to this share of its TTL early, so that locks get into step.
@@ -35,7 +35,7 @@ RETRY_PAUSE = 1 / 4
 WARNING_PAUSE = 10.0
 
 
-class _Job:
+class _Task:
     """A call in the background, and what it waits for."""
 
     def __init__(self, steps: Steps[None], holds: Sequence[Hold] = ()) -> None:
@@ -49,24 +49,24 @@ class _Job:
 
 
 class Renewer:
-    """Renews locks and runs chores. Any thread may add to `inbox`; only one at a time may call `step`."""
+    """Renews locks and runs cleanup tasks. Any thread may add to `inbox`; only one at a time may call `step`."""
 
     def __init__(self, cluster: Cluster) -> None:
-        # Holds that are new or have ended, and chores.
+        # Holds that are new or have ended, and cleanup tasks.
         self.inbox: deque[Hold | Steps[None]] = deque()
         self._cluster = cluster
         self._holds: set[Hold] = set()
         self._queue: list[tuple[float, int, Hold]] = []
         self._numbers = itertools.count()
-        self._jobs: list[_Job] = []
+        self._tasks: list[_Task] = []
         self._warned = -math.inf
-        # After an unexpected exception, a lock may be neither in the queue nor in a job.
+        # After an unexpected exception, a lock may be neither in the queue nor in a task.
         self._needs_rebuild = False
 
     @property
     def is_idle(self) -> bool:
         """Whether the next `step` would find nothing to do. Any thread may ask."""
-        items = [*self.inbox.copy(), *self._holds.copy(), *self._jobs]
+        items = [*self.inbox.copy(), *self._holds.copy(), *self._tasks]
         return all(isinstance(item, Hold) and not item.is_active for item in items)
 
     def step(self, ready: Container[int]) -> Wait | None:
@@ -83,9 +83,9 @@ class Renewer:
             raise
 
     def _rebuild_queue(self) -> None:
-        for job in self._jobs.copy():
-            if job.renews:
-                self._stop(job)
+        for task in self._tasks.copy():
+            if task.renews:
+                self._stop(task)
         self._queue.clear()
         for hold in self._holds:
             self._schedule(hold, pause=_rest(hold))
@@ -94,22 +94,22 @@ class Renewer:
     def _step(self, ready: Container[int]) -> Wait | None:
         self._read_inbox()
         moment = now()
-        for job in self._jobs.copy():
-            if job.wait.end <= moment or any(descriptor in ready for descriptor, _ in job.wait.sockets):
-                self._advance(job)
-            if job.hold and not job.hold.valid_for() and job in self._jobs:
-                self._stop(job)
+        for task in self._tasks.copy():
+            if task.wait.end <= moment or any(descriptor in ready for descriptor, _ in task.wait.sockets):
+                self._advance(task)
+            if task.hold and not task.hold.valid_for() and task in self._tasks:
+                self._stop(task)
 
         self._make_room()
-        renewals = [job for job in self._jobs if job.renews]
-        room = min(PROMPT_MAX - sum(job.slow_at > moment for job in renewals), UNDER_WAY_MAX - len(renewals))
+        renewals = [task for task in self._tasks if task.renews]
+        room = min(PROMPT_MAX - sum(task.slow_at > moment for task in renewals), UNDER_WAY_MAX - len(renewals))
         while room > 0 and (due := self._take_due()):
-            self._jobs.append(due)
+            self._tasks.append(due)
             self._advance(due)
             room -= 1
 
         self._cluster.pool.close_old()
-        if not self._holds and not self._jobs:
+        if not self._holds and not self._tasks:
             self._queue.clear()
             return None
         return Wait(-math.inf) if self._needs_rebuild else self._wait(has_room=room > 0)
@@ -118,7 +118,7 @@ class Renewer:
         while self.inbox:
             item = self.inbox[0]
             if not isinstance(item, Hold):
-                self._jobs.append(_Job(item))
+                self._tasks.append(_Task(item))
             elif not item.is_active:
                 self._holds.discard(item)
             elif item not in self._holds:
@@ -146,14 +146,14 @@ class Renewer:
                 self._holds.discard(hold)
         return None
 
-    def _take_due(self) -> _Job | None:
+    def _take_due(self) -> _Task | None:
         """The next request, if one is due."""
         first = self._first()
         if first is None or first[0] > now() + min(EARLY_MAX, first[1].ttl / 100):
             return None
         holds, address = [heapq.heappop(self._queue)[2]], batch.next_address(self._cluster)
-        if address is None or holds[0].goes_alone or self._needs_scout(address):
-            return _Job(self._renew(holds[0]), holds)
+        if address is None or holds[0].goes_alone or self._needs_probe(address):
+            return _Task(self._renew(holds[0]), holds)
         size = batch.size_of(holds[0])
         while len(holds) < batch.OPERATIONS_MAX and (first := self._first()):
             at, hold = first
@@ -161,48 +161,48 @@ class Renewer:
             if hold.goes_alone or at > now() + hold.ttl * JOINS_EARLY or size > batch.OPERATIONS_BYTES_MAX:
                 break
             holds.append(heapq.heappop(self._queue)[2])
-        return _Job(self._renew(holds[0]) if len(holds) == 1 else self._renew_together(address, holds), holds)
+        return _Task(self._renew(holds[0]) if len(holds) == 1 else self._renew_together(address, holds), holds)
 
-    def _needs_scout(self, address: Address) -> bool:
-        """While all addresses fail, one lock goes alone. It finds a node that works, or that only batches fail."""
-        return self._cluster.is_failing(address) and not any(job.hold for job in self._jobs)
+    def _needs_probe(self, address: Address) -> bool:
+        """While all addresses fail, one lock goes alone as a probe. It finds a node that works, or that only batches fail."""
+        return self._cluster.is_failing(address) and not any(task.hold for task in self._tasks)
 
     def _make_room(self) -> None:
         """If all places are taken and a lock waits, the renewals that have been stuck for long go to the back."""
-        renewals = [job for job in self._jobs if job.renews]
+        renewals = [task for task in self._tasks if task.renews]
         if len(renewals) < UNDER_WAY_MAX or not self._queue or self._queue[0][0] > now():
             return
-        patience = min(ANSWER_MAX, self._queue[0][2].ttl / 3)
-        for job in renewals[:PROMPT_MAX]:
-            if now() > job.started + patience:
-                self._stop(job)
+        timeout = min(ANSWER_MAX, self._queue[0][2].ttl / 3)
+        for task in renewals[:PROMPT_MAX]:
+            if now() > task.started + timeout:
+                self._stop(task)
 
-    def _advance(self, job: _Job) -> None:
+    def _advance(self, task: _Task) -> None:
         try:
-            job.wait = next(job.steps)
+            task.wait = next(task.steps)
         except StopIteration:
-            self._stop(job)
+            self._stop(task)
         except Exception as error:  # noqa: BLE001 - the other locks must go on being renewed
             log.failure("a call in the background has failed", error)
-            if job.renews and not job.hold:  # A batch may have failed before it put its locks back.
+            if task.renews and not task.hold:  # A batch may have failed before it put its locks back.
                 self._needs_rebuild = True
-            self._stop(job)
+            self._stop(task)
 
-    def _stop(self, job: _Job) -> None:
-        self._jobs.remove(job)
-        job.steps.close()
-        if job.hold and job.hold.valid_for():
-            self._schedule(job.hold, pause=job.hold.slow if job.hold.trouble else _rest(job.hold))
-        elif job.hold:
-            self._holds.discard(job.hold)
+    def _stop(self, task: _Task) -> None:
+        self._tasks.remove(task)
+        task.steps.close()
+        if task.hold and task.hold.valid_for():
+            self._schedule(task.hold, pause=task.hold.slow if task.hold.trouble else _rest(task.hold))
+        elif task.hold:
+            self._holds.discard(task.hold)
 
     def _renew(self, hold: Hold) -> Steps[None]:
         budget = Budget.of(hold.deadline - now())
-        is_brisk = sum(job.hold is not None for job in self._jobs) <= BRISK_MAX
-        ask = Ask(self._cluster, RENEW, hold.renewal, budget, ttl=hold.ttl, is_brisk=is_brisk)
-        hold.trouble = ask.troubles
+        hedges_eagerly = sum(task.hold is not None for task in self._tasks) <= EAGER_MAX
+        retry = RetryLoop(self._cluster, RENEW, hold.renewal, budget, ttl=hold.ttl, hedges_eagerly=hedges_eagerly)
+        hold.trouble = retry.troubles
         try:
-            reply = yield from ask.run()
+            reply = yield from retry.run()
         except Unavailable:
             return  # The lock has expired.
         except Refused as error:
@@ -249,14 +249,14 @@ class Renewer:
     def _wait(self, *, has_room: bool) -> Wait:
         moment = now()
         until = self._queue[0][0] if self._queue and has_room else math.inf
-        for job in self._jobs:
-            until = min(until, job.wait.end)
-            if job.renews and job.slow_at > moment:
-                until = min(until, job.slow_at)
-            elif job.hold:
-                until = min(until, job.hold.deadline)
-                self._warn(job.hold)
-        return Wait(until, [socket for job in self._jobs for socket in job.wait.sockets])
+        for task in self._tasks:
+            until = min(until, task.wait.end)
+            if task.renews and task.slow_at > moment:
+                until = min(until, task.slow_at)
+            elif task.hold:
+                until = min(until, task.hold.deadline)
+                self._warn(task.hold)
+        return Wait(until, [socket for task in self._tasks for socket in task.wait.sockets])
 
 
 def is_urgent(work: Hold | Steps[None]) -> bool:

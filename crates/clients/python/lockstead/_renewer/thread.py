@@ -11,7 +11,7 @@ from .._cluster import Cluster
 from .._platform import greenlets, log
 from .._platform.interrupts import start_thread
 from .._platform.steps import Steps, Wait, now, ready
-from .._platform.waker import Bell
+from .._platform.waker import Waker
 from .hold import Hold
 from .renewer import Renewer, is_urgent
 
@@ -32,7 +32,7 @@ class RenewerThread:
         # Held by the thread. Nobody ever waits for it.
         self._running = greenlets.original(_thread, "allocate_lock")()
         self._sleep = greenlets.original(time, "sleep")
-        self._bell: Bell | None = None
+        self._waker: Waker | None = None
         self._mark: object = None
         self._pid = os.getpid()
         self._native_id = 0
@@ -63,7 +63,7 @@ class RenewerThread:
             return
         told_at = self._told_at
         while self._told_at == told_at and now() < told_at + END_MAX and self._renewer.is_idle and self._is_alive():
-            self._ring()
+            self._wake()
             self._sleep(END_POLL)
 
     def _is_alive(self) -> bool:
@@ -73,11 +73,11 @@ class RenewerThread:
         self._renewer.inbox.append(work)
         self._told_at = now()
         if is_urgent(work) or now() >= self._stays_until:
-            self._ring()
+            self._wake()
 
-    def _ring(self) -> None:
-        if bell := self._bell:
-            bell.ring()
+    def _wake(self) -> None:
+        if waker := self._waker:
+            waker.wake()
 
     def _run(self) -> None:
         # The inbox is read again after each release: `add` starts no thread if it comes just before that.
@@ -107,17 +107,17 @@ class RenewerThread:
     def _work(self) -> None:
         found: set[int] = set()
         while True:
-            if self._bell is None:
+            if self._waker is None:
                 with suppress(OSError):  # Without a free descriptor the inbox is still read after each nap.
-                    self._bell = Bell()
+                    self._waker = Waker()
             wait = self._renewer.step(found)
             if wait is None and now() >= self._stays_until:
                 return
             wait = wait or Wait(self._stays_until)
-            bell = self._bell
-            found = ready([*wait.sockets, bell.interest] if bell else wait.sockets, wait.nap)
-            if bell and bell.interest.descriptor in found:
-                bell.clear()
+            waker = self._waker
+            found = ready([*wait.sockets, waker.interest] if waker else wait.sockets, wait.nap)
+            if waker and waker.interest.descriptor in found:
+                waker.clear()
 
 
 def _dismiss_all() -> None:

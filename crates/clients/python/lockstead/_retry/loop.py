@@ -23,7 +23,7 @@ from .._platform.steps import Steps, Wait, now
 from .._protocol import responses
 from .._protocol.responses import ACQUIRE, LIVEZ, RENEW, UNMISTAKABLE, Answer
 from .._transport.connections import SPARED_BY_ACQUIRES, SPARED_BY_WAITERS
-from .._transport.exchange import Exchange, Fault, Trouble
+from .._transport.exchange import Exchange, Failure, Fault
 from .._transport.http import Response, encode
 from ..errors import Refused, Unavailable
 
@@ -36,11 +36,11 @@ SLOW = 1.0
 # A node that works answers within this, even if it has no leader.
 ANSWER_MAX = 6.0
 PAUSE_MIN = 0.05
-# How many more tries a brisk call may have open. Its pace halves after them, so that a late answer still finds its try.
-BRISK_TRIES = 4
+# How many more tries eager hedging may have open. Its pace halves after them, so that a late answer still finds its try.
+EAGER_TRIES = 4
 # How often a try looks whether its name has been resolved.
 LOOKUP_POLL = 0.005
-SILENT = Trouble(Fault.PASSING, "timed out")
+SILENT = Failure(Fault.PASSING, "timed out")
 
 
 class Budget(NamedTuple):
@@ -81,13 +81,13 @@ class _Try:
         self.is_slow = False
 
 
-class Ask:
+class RetryLoop:
     """One request, tried until a node decides it or the time is over.
 
     For a lock that is held, give its `ttl`. Tries then follow each other faster, and nothing ends them early.
     `on_trouble` gets the `troubles` after each try that fails or is slow. An acquire that `tries_first` doesn't
-    wait, and leaves the wait of its budget to another `Ask`. One that `is_in_crowd` has many others open beside it.
-    One that `is_brisk` sends more copies to a single endpoint, where any of them may lead to a dead host.
+    wait, and leaves the wait of its budget to another loop. One that `is_in_crowd` has many others open beside it.
+    One that `hedges_eagerly` sends more copies to a single endpoint, where any of them may lead to a dead host.
     """
 
     def __init__(
@@ -101,7 +101,7 @@ class Ask:
         slow: float = SLOW,
         tries_first: bool = False,
         is_in_crowd: bool = False,
-        is_brisk: bool = False,
+        hedges_eagerly: bool = False,
         caller_holds: str = "",
         on_trouble: Callable[[str], None] | None = None,
     ) -> None:
@@ -111,7 +111,7 @@ class Ask:
         self._slow = slow if ttl is None else min(slow, ttl / 8)
         self._tries_first = tries_first
         self._is_in_crowd = is_in_crowd
-        self._is_brisk = is_brisk and len(cluster.endpoints) == 1
+        self._hedges_eagerly = hedges_eagerly and len(cluster.endpoints) == 1
         self._caller_holds = caller_holds
         # Since when its tries get no file descriptor.
         self._starved_at = math.inf
@@ -127,7 +127,7 @@ class Ask:
         self._last_start: dict[Address, float] = {}
         self._not_before: dict[Address, float] = {}
         self._pauses: dict[Address, float] = {}
-        self._troubles: dict[Address, Trouble] = {}
+        self._failures: dict[Address, Failure] = {}
         self._refused_keys: set[str] = set()
         self._refused_clock: set[Address] = set()
         self._waits_abandoned: Counter[Address] = Counter()
@@ -161,9 +161,9 @@ class Ask:
 
     def troubles(self) -> str:
         """What each endpoint has done last."""
-        troubles = {**dict.fromkeys((one.address for one in self._tries), SILENT), **self._troubles}
-        endpoints = [address for address in self._cluster.endpoints if address in troubles] or list(troubles)
-        return "; ".join(f"{address}: {troubles[address].message}" for address in endpoints)
+        failures = {**dict.fromkeys((one.address for one in self._tries), SILENT), **self._failures}
+        endpoints = [address for address in self._cluster.endpoints if address in failures] or list(failures)
+        return "; ".join(f"{address}: {failures[address].message}" for address in endpoints)
 
     def _pass_over_silent_nodes(self) -> None:
         """Lets the next call start elsewhere, because callers may always leave before a try counts as slow.
@@ -196,19 +196,19 @@ class Ask:
             return -1
         return int(answer.body["fence"]) if self._path == ACQUIRE else 0
 
-    def _judge(self, one: _Try, outcome: Response | Trouble) -> Answer | None:
+    def _judge(self, one: _Try, outcome: Response | Failure) -> Answer | None:
         """The answer of a try that has ended, if it decides."""
         cluster = self._cluster
-        if isinstance(outcome, Trouble):
+        if isinstance(outcome, Failure):
             return self._failed(one, outcome)
         answer = responses.read(self._path, self._body, outcome, one.key)
-        if isinstance(answer, Trouble):
+        if isinstance(answer, Failure):
             return self._failed(one, answer)
 
         cluster.id = cluster.id or outcome.cluster
         is_foreign = answer.code == "wrong_cluster" or outcome.cluster not in (None, cluster.id)
         if one.address not in cluster.endpoints and (is_foreign or outcome.cluster is None):
-            return self._failed(one, Trouble(Fault.STRANGER, "it is no node of this cluster"))
+            return self._failed(one, Failure(Fault.STRANGER, "it is no node of this cluster"))
         if is_foreign:
             cluster.has_failed(one.address)
             message = f"{one.address} belongs to another cluster than the nodes asked before: check the endpoints"
@@ -219,18 +219,18 @@ class Ask:
         if not answer.decides:
             # A holder can't afford the pause.
             rest = min(responses.retry_after(answer), ANSWER_MAX) if self._path == ACQUIRE else 0.0
-            return self._failed(one, responses.as_trouble(answer), rest)
+            return self._failed(one, responses.as_failure(answer), rest)
 
         if answer.code == "clock_ahead" and self._may_another_accept_clock(one.address):
-            return self._failed(one, responses.as_trouble(answer))
+            return self._failed(one, responses.as_failure(answer))
         if answer.status == 400 and answer.body.get("field") == "zone_rule" and "zone_rule" in one.body:
             # The node can't parse the host's rule. The request id stays: another try may have got the lock.
             self._body = {field: value for field, value in (self._body or {}).items() if field != "zone_rule"}
-            return self._failed(one, Trouble(Fault.STALE, "the zone's rule was refused", changed_nothing=True))
+            return self._failed(one, Failure(Fault.STALE, "the zone's rule was refused", changed_nothing=True))
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(one.key)
             if cluster.access.replace_key(self._refused_keys):
-                return self._failed(one, Trouble(Fault.STALE, "the key was refused", changed_nothing=True))
+                return self._failed(one, Failure(Fault.STALE, "the key was refused", changed_nothing=True))
         cluster.has_served(one.address)
         if self._path == RENEW:
             cluster.served_alone[one.address] = now()
@@ -241,7 +241,7 @@ class Ask:
             self._next_start, self._is_try_owed = -math.inf, True
             self._not_before[one.address] = one.exchange.started + SLOW
             self._last_start[one.address] = -math.inf
-            self._troubles.pop(one.address, None)
+            self._failures.pop(one.address, None)
             return None
         return answer
 
@@ -249,23 +249,23 @@ class Ask:
         """After `clock_ahead`, it may be this node whose clock is wrong. Nodes that are down get the usual timeout."""
         self._refused_clock.add(address)
         others = set(self._cluster.endpoints) - self._refused_clock
-        if not others <= self._troubles.keys() and not self._tries:
+        if not others <= self._failures.keys() and not self._tries:
             self._is_try_owed = True
             return True
         return bool(others) and now() < self._budget.hopeless_end
 
-    def _failed(self, one: _Try, trouble: Trouble, rest: float = 0.0) -> Answer | None:
+    def _failed(self, one: _Try, failure: Failure, rest: float = 0.0) -> Answer | None:
         """Notes a try that has decided nothing, and lets the next one start. Its node gets at least the `rest`."""
         address = one.address
-        log.debug("%s: trying again after %s: %s", self._path.partition("?")[0], address, trouble.message)
-        self.is_unsure = self.is_unsure or (one.exchange.is_sent and not trouble.changed_nothing)
-        self._troubles[address] = trouble
+        log.debug("%s: trying again after %s: %s", self._path.partition("?")[0], address, failure.message)
+        self.is_unsure = self.is_unsure or (one.exchange.is_sent and not failure.changed_nothing)
+        self._failures[address] = failure
         self._next_start = -math.inf
-        if trouble.fault is Fault.STALE:
+        if failure.fault is Fault.STALE:
             self._not_before[address] = self._last_start[address] = -math.inf
             self._is_try_owed = True
             return None
-        if trouble.fault is not Fault.LOCAL:
+        if failure.fault is not Fault.LOCAL:
             self._cluster.has_failed(address)
         pause = self._pauses[address] = min(2 * self._pauses.get(address, PAUSE_MIN / 2), self._slow)
         self._not_before[address] = now() + max(pause * random.uniform(0.5, 1.0), rest * random.uniform(1.0, 1.5))
@@ -293,10 +293,10 @@ class Ask:
 
     def _watch_wait(self, one: _Try) -> float:
         """Abandons a wait if its answer is late."""
-        patience = max(SLOW, 3 * self._cluster.round_trips.get(one.address, 0.0))
-        patience = min(patience * 2 ** min(self._waits_abandoned[one.address], 3), ANSWER_MAX)
+        timeout = max(SLOW, 3 * self._cluster.round_trips.get(one.address, 0.0))
+        timeout = min(timeout * 2 ** min(self._waits_abandoned[one.address], 3), ANSWER_MAX)
         # A node that takes no connection is left without sitting out the wait.
-        end = one.exchange.moved + (one.wait if one.exchange.is_sent else SLOW) + patience
+        end = one.exchange.moved + (one.wait if one.exchange.is_sent else SLOW) + timeout
         if now() < end:
             return end
         self._waits_abandoned[one.address] += 1
@@ -317,7 +317,7 @@ class Ask:
             if cluster.hint is None or cluster.verified or now() < self._hint_check_at:
                 return
             slow = {one.address for one in self._tries if not one.wait and now() >= one.exchange.started + self._slow}
-            if not all(address in self._troubles or address in slow for address in cluster.endpoints):
+            if not all(address in self._failures or address in slow for address in cluster.endpoints):
                 return
             request = functools.partial(encode, cluster.hint, LIVEZ, None, None, "")
             check = self._hint_check = Exchange(cluster.pool, cluster.hint, request, may_reuse=False)
@@ -338,7 +338,7 @@ class Ask:
         if self._is_try_owed:
             return math.inf
         end = self._budget.end
-        faults = {self._troubles.get(address, SILENT).fault for address in self._cluster.endpoints}
+        faults = {self._failures.get(address, SILENT).fault for address in self._cluster.endpoints}
         if not self._insists and faults == {Fault.MISCONFIGURED} and not self._cluster.verified:
             return -math.inf
         if self._cluster.id is None and faults <= {Fault.MISCONFIGURED, Fault.STRANGER}:
@@ -353,7 +353,7 @@ class Ask:
             return math.inf
         addresses = self._cluster.addresses()
         due = max(self._next_start, min(self._not_before.get(address, -math.inf) for address in addresses))
-        is_full = len(self._tries) >= len(addresses) + 2 + (BRISK_TRIES if self._is_brisk else 0)
+        is_full = len(self._tries) >= len(addresses) + 2 + (EAGER_TRIES if self._hedges_eagerly else 0)
         if is_full:
             due = max(due, self._tries[0].exchange.moved + ANSWER_MAX)
         if now() < due:
@@ -369,7 +369,7 @@ class Ask:
         self._is_borrowing = self._may_borrow()
         body, has_more_wait = self._acquire_at(started) if self._path == ACQUIRE else (self._body, False)
         key = cluster.access.key
-        last = self._troubles.get(address)
+        last = self._failures.get(address)
         is_suspect = last is not None and (last is SILENT or last.fault is Fault.STALE)
         is_suspect = is_suspect or any(one.address == address for one in self._tries)
         spares = 0
@@ -384,7 +384,7 @@ class Ask:
 
         exchange = Exchange(cluster.pool, address, request, may_reuse=not is_suspect, spares=spares)
         # Further copies come ever more slowly, but silent nodes don't delay the first try at another.
-        doublings = int(len(self._tries) > BRISK_TRIES) if self._is_brisk else len(self._tries)
+        doublings = int(len(self._tries) > EAGER_TRIES) if self._hedges_eagerly else len(self._tries)
         delay = min(self._slow * 2**doublings, ANSWER_MAX)
         is_last = self._last_start.keys() | {address} >= set(cluster.unranked())
         self._not_before[address] = started + delay
@@ -404,10 +404,10 @@ class Ask:
         self._cluster.pool.borrowed_at = now()
         return True
 
-    def _note_connection(self, outcome: Response | Trouble) -> None:
+    def _note_connection(self, outcome: Response | Failure) -> None:
         if self._is_borrowing:
             self._cluster.pool.borrowed_at = -math.inf
-        is_starved = isinstance(outcome, Trouble) and outcome.fault is Fault.LOCAL
+        is_starved = isinstance(outcome, Failure) and outcome.fault is Fault.LOCAL
         self._starved_at = min(self._starved_at, now()) if is_starved else math.inf
 
     def _acquire_at(self, started: float) -> tuple[Json, bool]:

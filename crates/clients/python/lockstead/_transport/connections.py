@@ -170,7 +170,7 @@ class Pool:
 
     def __init__(self, tls: ssl.SSLContext | None, names: HostNames) -> None:
         self.names = names
-        # When a waiter borrowed a connection that it has not given back yet: see `Ask._may_borrow`.
+        # When a waiter borrowed a connection that it has not given back yet: see `RetryLoop._may_borrow`.
         self.borrowed_at = -math.inf
         self._tls = tls
         self._pid = os.getpid()

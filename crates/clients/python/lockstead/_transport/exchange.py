@@ -29,7 +29,7 @@ class Fault(enum.Enum):
     MISCONFIGURED = enum.auto()
 
 
-class Trouble(NamedTuple):
+class Failure(NamedTuple):
     """The outcome of a try that has decided nothing."""
 
     fault: Fault
@@ -51,7 +51,7 @@ class Exchange:
         # When the latest step of connecting or sending was made. On a busy event loop each one comes late.
         self.moved = self.started
         self.is_sent = False
-        self.outcome: Response | Trouble | None = None
+        self.outcome: Response | Failure | None = None
         self.interest: Interest | None = None
         self._spares = spares
         self._is_reused = False
@@ -74,7 +74,7 @@ class Exchange:
         except (OSError, HTTPException, ValueError) as error:
             if is_from_handler(error):  # Handlers like to raise TimeoutError, which is an OSError.
                 raise
-            self.outcome = trouble_of(
+            self.outcome = failure_of(
                 error, is_sent=self.is_sent, has_received=self.has_received, is_reused=self._is_reused
             )
         if (self.interest, self.is_sent) != before:
@@ -117,22 +117,22 @@ class Exchange:
                 return response
 
 
-def trouble_of(error: Exception, *, is_sent: bool, has_received: bool, is_reused: bool = False) -> Trouble:
+def failure_of(error: Exception, *, is_sent: bool, has_received: bool, is_reused: bool = False) -> Failure:
     """The meaning of an error on a connection."""
     if isinstance(error, SpeaksTls):
-        return Trouble(Fault.MISCONFIGURED, str(error))
+        return Failure(Fault.MISCONFIGURED, str(error))
     if isinstance(error, OSError) and error.errno == errno.EMFILE:
-        return Trouble(Fault.LOCAL, str(error))
+        return Failure(Fault.LOCAL, str(error))
     if isinstance(error, Garbage):
-        return Trouble(Fault.STRANGER, str(error))
+        return Failure(Fault.STRANGER, str(error))
     if isinstance(error, ssl.SSLCertVerificationError):
-        return Trouble(Fault.MISCONFIGURED, f"its certificate is not trusted: is LOCKSTEAD_CA right? ({error})")
+        return Failure(Fault.MISCONFIGURED, f"its certificate is not trusted: is LOCKSTEAD_CA right? ({error})")
     # The other kinds of `SSLError` mean only that the connection was lost.
     if type(error) is ssl.SSLError and not is_sent and "EOF" not in str(error):
-        return Trouble(Fault.MISCONFIGURED, f"it doesn't speak TLS: try http:// ({error})")
+        return Failure(Fault.MISCONFIGURED, f"it doesn't speak TLS: try http:// ({error})")
     if has_received and not isinstance(error, OSError):
         # The parser's own message quotes the response.
         what = "was cut off" if isinstance(error, IncompleteRead) else "is not valid HTTP"
-        return Trouble(Fault.PASSING, f"the response {what}")
+        return Failure(Fault.PASSING, f"the response {what}")
     is_stale = is_reused and not has_received
-    return Trouble(Fault.STALE if is_stale else Fault.PASSING, str(error) or type(error).__name__)
+    return Failure(Fault.STALE if is_stale else Fault.PASSING, str(error) or type(error).__name__)

@@ -9,18 +9,18 @@ from .._events import WatchEvent
 from .._platform import event_loop, steps
 from .._platform.forks import stop_in_child
 from .._platform.steps import Steps
-from .watcher import Follower, Following
+from .watcher import Watcher, Watching
 
 
 class _Events:
-    """A follower's events, one for each call. A call that is cancelled leaves the stream open.
+    """A watcher's events, one for each call. A call that is cancelled leaves the stream open.
 
     Nothing refers back to this object, so the connection closes as soon as the caller drops the watch.
     """
 
-    def __init__(self, follower: Follower) -> None:
-        self._follower = follower
-        self._following: Following[None] = follower.run()
+    def __init__(self, watcher: Watcher) -> None:
+        self._watcher = watcher
+        self._watching: Watching[None] = watcher.run()
         self._is_reading = False
         self._is_closed = False
         # The process that has asked for the first event.
@@ -36,9 +36,9 @@ class _Events:
         try:
             self._is_reading = True
             while not self._is_closed:
-                step = next(self._following, None)
+                step = next(self._watching, None)
                 if step is None:  # An exception has ended it, and the caller asks again.
-                    self._following = self._follower.run()
+                    self._watching = self._watcher.run()
                 elif isinstance(step, WatchEvent):
                     return step
                 else:
@@ -53,18 +53,18 @@ class _Events:
         """A socket must not be closed while a reader waits for it. So the reader is woken, and does that itself."""
         self._is_closed = True
         if self._is_reading:
-            self._follower.interrupt()
+            self._watcher.interrupt()
         else:
             with suppress(ValueError):  # Another thread is closing it just now.
-                self._following.close()
+                self._watching.close()
 
 
 @final
 class Watch:
     """An iterator of `WatchEvent`s that waits for each. Use it in a `with` block, or call `close`."""
 
-    def __init__(self, follower: Follower) -> None:
-        self._events = _Events(follower)
+    def __init__(self, watcher: Watcher) -> None:
+        self._events = _Events(watcher)
 
     def close(self) -> None:
         """Closes the connection, and ends the iteration. Any thread or signal handler may call this."""
@@ -90,8 +90,8 @@ class Watch:
 class AsyncWatch:
     """`Watch` for asyncio. If the wait for an event is cancelled, as by a timeout, the next wait gets that event."""
 
-    def __init__(self, follower: Follower) -> None:
-        self._events = _Events(follower)
+    def __init__(self, watcher: Watcher) -> None:
+        self._events = _Events(watcher)
 
     async def aclose(self) -> None:
         """Closes the connection, and ends the iteration. Any task may call this."""

@@ -9,7 +9,7 @@ from .._address import Address
 from .._platform.steps import Interest, Steps, Wait, now
 from .._retry.loop import LOOKUP_POLL
 from .._transport.connections import Connection, Pool, Progress
-from .._transport.exchange import Fault, Trouble, trouble_of
+from .._transport.exchange import Failure, Fault, failure_of
 from .._transport.http import Reader, Response
 
 # A node shows life every 5 s.
@@ -19,7 +19,7 @@ CHUNK_HEAD_BYTES_MAX = 1024
 
 
 class Stream:
-    """Call `open`, then `read` again and again, and `close` in any case. Pass their exceptions to `trouble`."""
+    """Call `open`, then `read` again and again, and `close` in any case. Pass their exceptions to `failure`."""
 
     def __init__(self) -> None:
         self._connection: Connection | None = None
@@ -28,9 +28,9 @@ class Stream:
         self._chunks: _Chunks | None = None
         self._unread = b""
 
-    def open(self, pool: Pool, address: Address, request: bytes, patience: float) -> Steps[Response | Trouble | None]:
+    def open(self, pool: Pool, address: Address, request: bytes, timeout: float) -> Steps[Response | Failure | None]:
         """None if a node's stream has begun, or else what came instead."""
-        return _within(patience, self._open(pool, address, request))
+        return _within(timeout, self._open(pool, address, request))
 
     def read(self) -> Steps[bytes]:
         """The next bytes of the body, perhaps none. The end of the stream is a `ConnectionError`."""
@@ -44,8 +44,8 @@ class Stream:
             raise ConnectionError("the connection was closed")
         return self._chunks.add(data) if self._chunks else data
 
-    def trouble(self, error: Exception) -> Trouble:
-        return trouble_of(error, is_sent=self._is_sent, has_received=bool(self._reader.received))
+    def failure(self, error: Exception) -> Failure:
+        return failure_of(error, is_sent=self._is_sent, has_received=bool(self._reader.received))
 
     def interrupt(self) -> None:
         """Wakes a reader in another thread or task."""
@@ -56,7 +56,7 @@ class Stream:
         if self._connection:
             self._connection.close()
 
-    def _open(self, pool: Pool, address: Address, request: bytes) -> Progress[Response | Trouble | None]:
+    def _open(self, pool: Pool, address: Address, request: bytes) -> Progress[Response | Failure | None]:
         self._connection = yield from pool.open(address)
         self._is_sent = True
         yield from self._connection.send(request)
@@ -71,7 +71,7 @@ class Stream:
             if response := self._reader.response(is_closed=not data):
                 return response
         if not head.is_event_stream or head.cluster is None:
-            return Trouble(Fault.STRANGER, "HTTP 200, but not an event stream of a Lockstead node")
+            return Failure(Fault.STRANGER, "HTTP 200, but not an event stream of a Lockstead node")
         self._chunks = _Chunks() if head.is_chunked else None
         self._unread = bytes(self._reader.received[head.size :])
         return None

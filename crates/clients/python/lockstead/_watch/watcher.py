@@ -23,20 +23,20 @@ from .._platform.steps import Wait, now
 from .._protocol import responses
 from .._protocol.responses import WATCH
 from .._retry.loop import PAUSE_MIN, SLOW
-from .._transport.exchange import Fault, Trouble
+from .._transport.exchange import Failure, Fault
 from .._transport.http import Response, encode
 from ..errors import Refused, Unavailable
 from .stream import SILENCE_MAX, Stream
 
 # Steps that also yield events.
-type Following[T] = Generator[Wait | WatchEvent, None, T]
+type Watching[T] = Generator[Wait | WatchEvent, None, T]
 
 # A stream that lasts this long ends an outage.
 STEADY = 1.0
-WRONG_PATH = Trouble(Fault.PASSING, "it doesn't know the path of the watch")
+WRONG_PATH = Failure(Fault.PASSING, "it doesn't know the path of the watch")
 
 
-class Follower:
+class Watcher:
     """Follows the locks that `query` names, from one node to the next."""
 
     def __init__(self, cluster: Cluster, timeout: float, query: str, after: str, *, reports_outages: bool) -> None:
@@ -49,32 +49,32 @@ class Follower:
         # Whether the current try has given a whole block.
         self._has_delivered = False
         # The rest describes the current outage.
-        self._failures: Counter[Address] = Counter()
+        self._failure_counts: Counter[Address] = Counter()
         self._not_before: dict[Address, float] = {}
         # The endpoints that were tried since the last whole block, and have given none.
-        self._in_vain: dict[Address, Trouble] = {}
+        self._in_vain: dict[Address, Failure] = {}
         self._is_disconnected = False
         self._has_warned = False
-        self._troubles: dict[Address, Trouble] = {}
+        self._failures: dict[Address, Failure] = {}
         self._refused_keys: set[str] = set()
 
-    def run(self) -> Following[None]:
+    def run(self) -> Watching[None]:
         """Ends only with an error."""
         endpoints, end = self._cluster.endpoints, now() + self._timeout
         first = random.randrange(len(endpoints))
         for address in itertools.cycle(endpoints[first:] + endpoints[:first]):
             while now() < self._not_before.get(address, -math.inf):
                 yield Wait(self._not_before[address])
-            # A silent node is left soon. Each further try there is more patient.
-            patience = min(self._doubled(SLOW, address), SILENCE_MAX)
+            # A silent node is left soon. Each further try there has a longer timeout.
+            timeout = min(self._doubled(SLOW, address), SILENCE_MAX)
             self._has_delivered = False
-            trouble = yield from self._try(
-                address, patience if self._has_opened else min(patience, max(SLOW, end - now()))
+            failure = yield from self._try(
+                address, timeout if self._has_opened else min(timeout, max(SLOW, end - now()))
             )
             yield Wait(-math.inf)  # If `interrupt` has ended the stream, the watch is closed here, without a warning.
-            if trouble.fault is Fault.STALE:
+            if failure.fault is Fault.STALE:
                 continue
-            self._failed(address, trouble)
+            self._failed(address, failure)
             self._give_up_if_hopeless(end)
             is_outage = len(self._in_vain) == len(endpoints)
             if is_outage and self._reports_outages and not self._is_disconnected:
@@ -86,30 +86,30 @@ class Follower:
 
     def _doubled(self, seconds: float, address: Address) -> float:
         """Twice as long for each try that has failed at this address."""
-        return seconds * (1 << min(self._failures[address], 8))
+        return seconds * (1 << min(self._failure_counts[address], 8))
 
-    def _try(self, address: Address, patience: float) -> Following[Trouble]:
+    def _try(self, address: Address, timeout: float) -> Watching[Failure]:
         """Yields the events of one stream, and returns why there are no more."""
         key, stream = self._cluster.access.key, Stream()
         self._stream = stream
         path = f"{WATCH}?{self._query}" + (f"&after={self._after}" if self._after else "")
         try:
             instead = yield from stream.open(
-                self._cluster.pool, address, encode(address, path, None, None, key), patience
+                self._cluster.pool, address, encode(address, path, None, None, key), timeout
             )
             if instead is not None:
-                return instead if isinstance(instead, Trouble) else self._judge(instead, key)
+                return instead if isinstance(instead, Failure) else self._judge(instead, key)
             return (yield from self._read(stream))
         except (OSError, HTTPException, ValueError) as error:
             if is_from_handler(error):
                 raise
-            return stream.trouble(error)
+            return stream.failure(error)
         finally:
             stream.close()
 
-    def _read(self, stream: Stream) -> Following[Trouble]:
+    def _read(self, stream: Stream) -> Watching[Failure]:
         self._has_opened, steady_at, blocks = True, now() + STEADY, BlockReader()
-        self._troubles.clear()
+        self._failures.clear()
         self._refused_keys.clear()
         try:
             while True:
@@ -126,46 +126,46 @@ class Follower:
                         yield event
         finally:
             if now() >= steady_at:
-                self._failures.clear()
+                self._failure_counts.clear()
                 self._has_warned = False
 
-    def _judge(self, response: Response, key: str) -> Trouble:
+    def _judge(self, response: Response, key: str) -> Failure:
         """Raises if a node's refusal decides."""
         answer = responses.read(WATCH, None, response, key)
-        if isinstance(answer, Trouble):
+        if isinstance(answer, Failure):
             return answer
         if not answer.decides or answer.status == 429 or answer.code == "overloaded":
-            return responses.as_trouble(answer)
+            return responses.as_failure(answer)
         if answer.code == "not_found":
             return WRONG_PATH
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(key)
             if self._cluster.access.replace_key(self._refused_keys):
-                return Trouble(Fault.STALE, "the key was refused")
+                return Failure(Fault.STALE, "the key was refused")
         raise responses.as_error(answer)
 
-    def _failed(self, address: Address, trouble: Trouble) -> None:
+    def _failed(self, address: Address, failure: Failure) -> None:
         self._not_before[address] = now() + min(self._doubled(PAUSE_MIN, address), SLOW) * random.uniform(0.5, 1.0)
-        self._failures[address] += 1
+        self._failure_counts[address] += 1
         if self._has_opened and not self._has_delivered:
-            self._in_vain[address] = trouble
-        self._troubles[address] = trouble
+            self._in_vain[address] = failure
+        self._failures[address] = failure
         if self._has_opened and not self._has_warned:
             self._has_warned = True
             log.warning(
-                "the watch of %s is interrupted, and will resume: %s: %s", self._query, address, trouble.message
+                "the watch of %s is interrupted, and will resume: %s: %s", self._query, address, failure.message
             )
         else:
-            log.debug("%s: trying again after %s: %s", WATCH, address, trouble.message)
+            log.debug("%s: trying again after %s: %s", WATCH, address, failure.message)
 
     def _give_up_if_hopeless(self, end: float) -> None:
-        troubles = [self._troubles.get(address) for address in self._cluster.endpoints]
-        if all(trouble is WRONG_PATH for trouble in troubles):
+        failures = [self._failures.get(address) for address in self._cluster.endpoints]
+        if all(failure is WRONG_PATH for failure in failures):
             raise Refused("no node knows the path of the watch: check the paths of the endpoints", "not_found")
-        is_misconfigured = all(trouble and trouble.fault is Fault.MISCONFIGURED for trouble in troubles)
+        is_misconfigured = all(failure and failure.fault is Fault.MISCONFIGURED for failure in failures)
         if not self._has_opened and (is_misconfigured or now() >= end):
-            raise Unavailable(f"no node could serve the request: {_in_words(self._troubles)}")
+            raise Unavailable(f"no node could serve the request: {_in_words(self._failures)}")
 
 
-def _in_words(troubles: dict[Address, Trouble]) -> str:
-    return "; ".join(f"{address}: {trouble.message}" for address, trouble in troubles.items())
+def _in_words(failures: dict[Address, Failure]) -> str:
+    return "; ".join(f"{address}: {failure.message}" for address, failure in failures.items())
