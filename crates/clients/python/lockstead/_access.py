@@ -5,8 +5,8 @@ import re
 import ssl
 from collections.abc import Container
 
-from ._api.inputs import path, string
 from ._platform import log
+from ._protocol.values import path, string
 
 Path = str | os.PathLike[str]
 

@@ -16,14 +16,15 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, final
 
-from ._api import inputs
-from ._api.inputs import Duration, Terms
 from ._calls import Calls
 from ._guard.guard import Guard, release_orphan
 from ._platform import greenlets
 from ._platform.interrupts import is_entering_with
 from ._platform.steps import NAP_MAX, Wait, checked, now, pause, run
 from ._platform.waker import Waker
+from ._protocol import values
+from ._protocol.requests import Terms
+from ._protocol.values import Duration
 from ._registry.registry import Claim
 from ._renewer.hold import Ending, Hold
 from .errors import Error
@@ -90,7 +91,7 @@ class Lock(Guard):
 
     def wait_until_lost(self, timeout: Duration | None = math.inf) -> bool:
         """Waits until the lock is lost or released, at most `timeout` seconds. Returns whether it is lost."""
-        end = math.inf if timeout is None else now() + inputs.seconds("timeout", timeout)
+        end = math.inf if timeout is None else now() + values.seconds("timeout", timeout)
         if greenlets.library():
             self._wait_in_greenlet(end)
         else:

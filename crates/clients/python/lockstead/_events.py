@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from ._api.inputs import Json
 from ._protocol.responses import json_object, printable
+from ._protocol.values import Json
 from .errors import Unavailable
 
 LINE_BYTES_MAX = 128 << 20

@@ -13,8 +13,8 @@ from typing import Any
 
 from ._access import Path
 from ._address import DEFAULT, Address, parse
-from ._api.inputs import Duration
 from ._calls import Calls
+from ._protocol.values import Duration
 from .errors import Unavailable
 
 

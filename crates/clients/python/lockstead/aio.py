@@ -6,11 +6,12 @@ from typing import Any
 
 from ._access import Path
 from ._api.decorator import decorator
-from ._api.inputs import Duration, Json, Labels, Names, declaration, terms
+from ._api.inputs import Labels, Names, declaration, terms
 from ._awaiting import AsyncLock, Taking, take, take_token
 from ._calls import TIMEOUT, Calls
 from ._platform.event_loop import run
 from ._platform.interrupts import is_called_by_with
+from ._protocol.values import Duration, Json
 from ._route import Route
 from ._watch import AsyncWatch
 

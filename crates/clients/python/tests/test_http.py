@@ -3,7 +3,8 @@
 import pytest
 
 from lockstead._address import Address
-from lockstead._transport.http import Reader, Response, encode
+from lockstead._protocol.outcomes import Response
+from lockstead._transport.http import Reader, encode
 
 OK = b"HTTP/1.1 200 OK\r\nlockstead-cluster: c\r\nlockstead-leader: l\r\ncontent-length: 2\r\n\r\n"
 CLOSING = b"HTTP/1.1 409 Conflict\r\nconnection: close\r\ncontent-length: 2\r\n\r\n"

@@ -11,10 +11,10 @@ import _thread
 import asyncio
 from collections.abc import Callable
 
-from .._api.inputs import Json
 from .._platform import greenlets
 from .._platform.steps import Steps, Wait, Wakeup, now
 from .._protocol.responses import UNMISTAKABLE, Answer
+from .._protocol.values import Json
 from ..errors import Unavailable
 from .limit import AdmissionLimit
 from .stalls import TICK, StallMeter, Ticker, tick_in_hub, tick_in_loop, tick_in_thread

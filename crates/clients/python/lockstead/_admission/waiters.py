@@ -10,8 +10,8 @@ full queue.
 import math
 from collections.abc import Callable, Hashable
 
-from .._api.inputs import Terms
 from .._platform.steps import NAP_MAX, Steps, Wait, Wakeup, now
+from .._protocol.requests import Terms
 from ..errors import Held, Refused
 
 WAITERS_MAX = 128

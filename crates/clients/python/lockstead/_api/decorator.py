@@ -7,8 +7,9 @@ from typing import Any, NoReturn, cast
 
 from .. import _awaiting, _blocking
 from .._jobs import returned_work
+from .._protocol.requests import Terms
+from .._protocol.values import wrong_type
 from .._route import Route
-from .inputs import Terms, wrong_type
 
 _NO_GENERATOR = "`locked` can't decorate a generator: take the lock inside it"
 

@@ -2,109 +2,19 @@
 
 import enum
 import json
-import math
 import numbers
-import operator
 import os
-import socket
-import sys
 import uuid
-from collections.abc import Collection, Iterable, Mapping
-from datetime import UTC, datetime, timedelta
-from typing import Any, NamedTuple, SupportsFloat
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
 
-from .._jobs.zone import Zone, host_zone
+from .._jobs.zone import host_zone
 from .._platform import log
+from .._protocol.requests import Schedule, Share, Terms, Zone
+from .._protocol.values import Duration, Json, boolean, finite, integer, ms, seconds, string, wrong_type
 
-Json = dict[str, Any]
-Duration = float | timedelta
 Labels = Mapping[str, str | float | enum.Enum | uuid.UUID | os.PathLike[str]]
 Names = str | Iterable[str]
-
-LABEL_BYTES_MAX = 256
-
-
-class Share(NamedTuple):
-    """How much of a lock to take. The default is all of it."""
-
-    shared: bool = False
-    limit: int | None = None
-    permits: int | None = None
-
-    @property
-    def taken(self) -> int:
-        return self.permits or 1
-
-    @property
-    def bound(self) -> float:
-        """The most permits that all holders may take together."""
-        return math.inf if self.shared else self.limit or 1
-
-    def fields(self) -> Json:
-        """The fields of a request, without unused ones."""
-        fields = {"mode": "shared" if self.shared else None, "limit": self.limit, "permits": self.permits}
-        return {field: value for field, value in fields.items() if value is not None}
-
-
-class Schedule(NamedTuple):
-    """The schedule of a job, and the caller's time if it gave one."""
-
-    expression: str
-    # None for the host's zone. That is read for each acquire, because a decorator may outlive the host's zone data.
-    zone: Zone | None
-    at: datetime | None
-
-    def fields(self) -> Json:
-        at = (self.at or datetime.now(UTC)).isoformat(timespec="milliseconds")
-        return {"schedule": self.expression, **_zone(self.zone).fields(), "at": at}
-
-
-class Terms(NamedTuple):
-    """What an acquire asks for. Times are in seconds."""
-
-    names: tuple[str, ...]
-    share: Share
-    ttl_ms: int
-    wait: float
-    owner: str | None
-    delay_ms: int
-    labels: dict[str, str]
-    keep: float
-    schedule: Schedule | None
-    # It asks for any one of the names.
-    is_pool: bool = False
-
-    def narrowed_to(self, granted: str) -> Terms:
-        """What was granted: for a pool, the terms of that one lock."""
-        return self._replace(names=(granted,), is_pool=False) if self.is_pool else self
-
-    def nests_in(self, other: Terms) -> bool:
-        """Whether both have one owner and ask for the same, so that the cluster gives them one token."""
-        mine, theirs = ((one.owner, set(one.names), one.share.taken, one.share.bound) for one in (self, other))
-        return self.owner is not None and mine == theirs
-
-    def fits_beside(self, holds: Collection[Terms]) -> bool:
-        """Whether a lock that has only these holds would be granted. An owner can't hold it on two different terms."""
-        if same_owner := [hold for hold in holds if hold.owner is not None and hold.owner == self.owner]:
-            return any(map(self.nests_in, same_owner))
-        shares = [self.share, *(hold.share for hold in holds)]
-        return not holds or sum(share.taken for share in shares) <= min(share.bound for share in shares)
-
-    def request(self) -> Json:
-        """The body of the request. The labels say which program has the lock, unless the caller's own say that."""
-        program = os.path.basename("".join(sys.argv[:1]))
-        labels = {"host": socket.gethostname(), "pid": str(os.getpid()), "program": program, **self.labels}
-        cut = {
-            key: label.encode(errors="replace")[:LABEL_BYTES_MAX].decode(errors="ignore")
-            for key, label in labels.items()
-        }
-        field = "any_of" if self.is_pool else "names"
-        locks = {field: list(self.names)} if self.is_pool or len(self.names) > 1 else {"name": self.names[0]}
-        body = {**locks, **self.share.fields(), "ttl_ms": self.ttl_ms, "owner": self.owner, "delay_ms": self.delay_ms}
-        if self.owner is not None:  # So that no late release of an earlier use can end this one.
-            body["new_use"] = True
-        schedule = self.schedule.fields() if self.schedule else {}
-        return {**body, **schedule, "metadata": cut, "unless_done": self.keep > 0}
 
 
 def terms(
@@ -132,7 +42,7 @@ def terms(
         ttl_ms=ttl_ms(ttl),
         wait=_wait(wait),
         owner=None if owner is None else string("owner", owner),
-        delay_ms=ms(_finite("delay", delay)),
+        delay_ms=ms(finite("delay", delay)),
         labels=_labels(labels or {}),
         keep=keep_seconds(keep),
         schedule=_schedule(schedule, zone, at),
@@ -167,50 +77,10 @@ def declaration(name: str, schedule: str, zone: str | Zone | None, overdue_after
     request: Json = {"name": string("name", name), "schedule": string("schedule", schedule), **_zone(zone).fields()}
     if overdue_after is None:
         return request
-    number = _finite("overdue_after", overdue_after)
+    number = finite("overdue_after", overdue_after)
     if number < 0:
         raise ValueError(f"overdue_after must not be negative, but is {number:g} s")
     return {**request, "overdue_after_ms": ms(number)}
-
-
-def string(option: str, value: object) -> str:
-    if not isinstance(value, str):
-        raise wrong_type(option, "a string", value)
-    return value
-
-
-def integer(option: str, value: Any) -> int:
-    if isinstance(value, bool) or not hasattr(value, "__index__"):
-        raise wrong_type(option, "an integer", value)
-    return operator.index(value)
-
-
-def boolean(option: str, value: object) -> bool:
-    if value is not None and not isinstance(value, bool):
-        raise wrong_type(option, "True or False", value)
-    return bool(value)
-
-
-def path(option: str, value: object) -> str:
-    if not isinstance(value, (str, bytes, os.PathLike)):
-        raise wrong_type(option, "the path of a file", value)
-    return os.fsdecode(value)
-
-
-def seconds(option: str, value: object) -> float:
-    """A duration, which may be negative or infinite."""
-    if isinstance(value, timedelta):
-        value = value.total_seconds()
-    # The check for a protocol is slow, so the usual types come before it.
-    if isinstance(value, (str, bytes, complex)) or not isinstance(value, (float, int, SupportsFloat)):
-        raise wrong_type(option, "a number of seconds or a timedelta", value)
-    try:
-        number = float(value)
-    except OverflowError:
-        raise ValueError(f"{option} is too large") from None
-    if math.isnan(number):
-        raise ValueError(f"{option} must be a number of seconds, not NaN")
-    return number
 
 
 def _wait(wait: object) -> float:
@@ -221,35 +91,14 @@ def _wait(wait: object) -> float:
 
 def ttl_ms(ttl: object) -> int:
     """A tiny TTL is not rounded to 0, because that means 30 s."""
-    number = _finite("ttl", ttl)
+    number = finite("ttl", ttl)
     return max(1, ms(number)) if number > 0 else 0
 
 
 def keep_seconds(keep: object) -> float:
-    number = _finite("keep", keep)
+    number = finite("keep", keep)
     if number < 0:
         raise ValueError(f"keep must not be negative, but is {number:g} s")
-    return number
-
-
-def keep_after_work(keep: object) -> float:
-    """A period that has ended during the work leaves nothing to keep."""
-    return max(0.0, _finite("keep", keep))
-
-
-def ms(duration: float) -> int:
-    return round(duration * 1000)
-
-
-def wrong_type(option: str, wanted: str, value: object) -> TypeError:
-    """The message leaves the value out, because it may be a secret."""
-    return TypeError(f"{option} must be {wanted}, not {type(value).__name__}")
-
-
-def _finite(option: str, value: object) -> float:
-    number = seconds(option, value)
-    if math.isinf(number * 1000):
-        raise ValueError(f"{option} must be a finite number of seconds, not {number:g}")
     return number
 
 

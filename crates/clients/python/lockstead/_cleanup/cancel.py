@@ -2,10 +2,10 @@
 
 import os
 
-from .._api.inputs import Json
 from .._cluster import Cluster
 from .._platform.steps import Steps
 from .._protocol.responses import CANCEL, Answer
+from .._protocol.values import Json
 from .._retry.loop import ANSWER_MAX, Budget, RetryLoop
 
 # A caller waits for its cancel for so many seconds, plus so many round trips.

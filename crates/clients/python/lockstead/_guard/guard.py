@@ -11,12 +11,12 @@ from datetime import datetime
 from types import FrameType
 from typing import Literal, NamedTuple
 
-from .._api import inputs
 from .._calls import Calls
 from .._platform import log
 from .._platform.caller import Caller
 from .._platform.interrupts import is_entering_with, is_success
 from .._platform.steps import Steps, run
+from .._protocol import values
 from .._registry import registry
 from .._registry.caller_holds import Listing
 from .._renewer.hold import Ending, Hold, LostReason
@@ -122,7 +122,7 @@ class Guard:
     def _keeping(self, seconds: object) -> Ending:
         if self._hold.is_scheduled:
             raise ValueError("keep can't be used on a lock with a schedule: call done() instead")
-        return Ending(keep=inputs.keep_after_work(seconds))
+        return Ending(keep=values.keep_after_work(seconds))
 
     def _with_result(self, result: Literal["done", "failed"]) -> Ending:
         if not self._hold.is_scheduled:

@@ -4,7 +4,8 @@ import os
 import re
 import sys
 from contextlib import suppress
-from typing import NamedTuple
+
+from .._protocol.requests import Zone
 
 LOCALTIME = "/etc/localtime"
 TIMEZONE = "/etc/timezone"
@@ -14,16 +15,6 @@ FOLDER = re.compile(r".*/zoneinfo[^/]*/(posix/|right/)?")
 FILE_BYTES_MAX = 256 * 1024
 # From version 2 on, a TZif file ends with a POSIX rule on a line of its own (RFC 8536, section 3.3).
 TZIF = re.compile(rb"TZif[^\0].*\n([ -~]{1,128})\n", re.DOTALL)
-
-
-class Zone(NamedTuple):
-    """An IANA name. With a POSIX `rule`, the name is a guess, and the node checks it against the rule."""
-
-    name: str
-    rule: str | None = None
-
-    def fields(self) -> dict[str, str]:
-        return {"zone": self.name, **({"zone_rule": self.rule} if self.rule else {})}
 
 
 def host_zone() -> Zone:

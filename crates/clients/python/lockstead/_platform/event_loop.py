@@ -1,4 +1,4 @@
-"""Calls and renewals on an asyncio event loop.
+"""Calls on an asyncio event loop.
 
 The loop only says when to go on. The sockets belong to the client, so they can be kept from one loop to the next, and
 whatever has arrived is read in the same turn in which a timer is noticed.
@@ -11,12 +11,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import cast
 
-from .._cluster import Cluster
-from .._renewer.hold import Hold
-from .._renewer.renewer import Renewer
-from . import log
 from .forks import stop_in_child
-from .steps import NAP_MAX, Interest, Steps, Wait, now, ready
+from .steps import Interest, Steps, Wait
 
 # The default loop of Windows can't watch sockets. There they are looked at this often.
 POLL = 0.01
@@ -33,7 +29,7 @@ async def run[T](call: Steps[T]) -> T:
             woken: asyncio.Future[None] = loop.create_future()
             if wait.wakeup:
                 wait.wakeup.listener = functools.partial(_wake_from_anywhere, woken)
-            watch = _Watch(loop, wait, functools.partial(wake, woken))
+            watch = LoopWait(loop, wait, functools.partial(wake, woken))
             try:
                 await woken
             finally:
@@ -65,51 +61,7 @@ def call_soon(loop: asyncio.AbstractEventLoop, callback: Callable[..., object], 
         loop.call_soon_threadsafe(callback, *arguments)
 
 
-class LoopRenewer:
-    """Runs a renewer in callbacks, which take one turn of the loop where a task takes two.
-
-    Locks are renewed only while their loop turns: a program that hangs loses them.
-    """
-
-    def __init__(self, cluster: Cluster, loop: asyncio.AbstractEventLoop) -> None:
-        self._renewer = Renewer(cluster)
-        self._loop = loop
-        self._watch: _Watch | None = None
-        self._wait: Wait | None = None
-        self._pid = os.getpid()
-
-    def renew(self, hold: Hold) -> None:
-        """Renews a lock until it is lost or given up."""
-        hold.watchers.add(lambda: self._tell(hold))
-        self._tell(hold)
-
-    def _tell(self, hold: Hold) -> None:
-        self._renewer.inbox.append(hold)
-        if asyncio._get_running_loop() is self._loop:
-            # Waking the loop is a system call. For each of many losses, it would hand the GIL to any busy thread.
-            self._loop.call_soon(self._read_inbox)
-        else:
-            call_soon(self._loop, self._read_inbox)
-
-    def _read_inbox(self) -> None:
-        if self._renewer.inbox:
-            self._step()
-
-    def _step(self) -> None:
-        if self._watch:
-            self._watch.cancel()
-        if os.getpid() != self._pid:  # A forked child may go on running the loop, but renews nothing for its parent.
-            return
-        found = ready(self._wait.sockets) if self._wait else set()
-        self._wait = Wait(now() + NAP_MAX)  # In case a signal handler raises in the step.
-        try:
-            with log.deferred():
-                self._wait = self._renewer.step(found)
-        finally:
-            self._watch = self._wait and _Watch(self._loop, self._wait, self._step)
-
-
-class _Watch:
+class LoopWait:
     """Calls back when a wait is over. Cancel it before any of its sockets is closed."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, wait: Wait, callback: Callable[[], None]) -> None:

@@ -6,11 +6,10 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import NamedTuple
 
-from .._api.inputs import Json
 from .._platform.interrupts import is_from_handler
-from .._transport.exchange import Failure, Fault
-from .._transport.http import Response
 from ..errors import AlreadyDone, Error, Held, NotHolder, Refused
+from .outcomes import Failure, Fault, Response
+from .values import Json
 
 LIVEZ = "/livez"
 ACQUIRE = "/v1/locks/acquire"

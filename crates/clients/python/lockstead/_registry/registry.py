@@ -12,11 +12,11 @@ import math
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from .._api.inputs import Terms
 from .._cleanup.cancel import CleanupCancel
 from .._cluster import Cluster
 from .._platform.caller import Caller
 from .._platform.steps import Steps, now
+from .._protocol.requests import Terms
 from .._renewer.hold import KEPT_MIN, Hold
 from .table import Table
 

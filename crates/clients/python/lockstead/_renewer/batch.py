@@ -8,10 +8,11 @@ from .._cluster import Cluster
 from .._platform import log
 from .._platform.steps import Steps, Wait, now
 from .._protocol import responses
+from .._protocol.outcomes import Failure, Fault, Response
 from .._protocol.responses import BATCH, RENEW, Answer
 from .._retry.loop import LOOKUP_POLL, Reply
-from .._transport.exchange import Exchange, Failure, Fault
-from .._transport.http import Response, encode
+from .._transport.exchange import Exchange
+from .._transport.http import encode
 from .hold import Hold
 
 OPERATIONS_MAX = 256

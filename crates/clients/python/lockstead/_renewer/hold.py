@@ -4,12 +4,13 @@ import os
 from collections.abc import Callable
 from typing import Literal, NamedTuple
 
-from .._api.inputs import Json, Terms, ms
 from .._cluster import Cluster
 from .._platform import log
 from .._platform.caller import Caller
 from .._platform.steps import now
+from .._protocol.requests import Terms
 from .._protocol.responses import time_of
+from .._protocol.values import Json, ms
 from .._retry.loop import SLOW, Reply
 from ..errors import NotHolder
 

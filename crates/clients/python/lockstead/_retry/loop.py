@@ -15,16 +15,17 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from .._address import Address
-from .._api.inputs import Json, ms
 from .._cluster import Cluster
 from .._platform import log
 from .._platform.forks import stop_in_child
 from .._platform.steps import Steps, Wait, now
 from .._protocol import responses
+from .._protocol.outcomes import Failure, Fault, Response
 from .._protocol.responses import ACQUIRE, LIVEZ, RENEW, UNMISTAKABLE, Answer
+from .._protocol.values import Json, ms
 from .._transport.connections import SPARED_BY_ACQUIRES, SPARED_BY_WAITERS
-from .._transport.exchange import Exchange, Failure, Fault
-from .._transport.http import Response, encode
+from .._transport.exchange import Exchange
+from .._transport.http import encode
 from ..errors import Refused, Unavailable
 
 # The longest wait of one request. Only its answer shows that its connection is still alive.

@@ -1,40 +1,16 @@
 """One request and its response, on one connection."""
 
-import enum
 import errno
 import ssl
 from collections.abc import Callable
 from http.client import HTTPException, IncompleteRead
-from typing import NamedTuple
 
 from .._address import Address
 from .._platform.interrupts import is_from_handler
 from .._platform.steps import Interest, now
+from .._protocol.outcomes import Failure, Fault, Response
 from .connections import Connection, Pool, Progress
-from .http import Garbage, Reader, Response, SpeaksTls
-
-
-class Fault(enum.Enum):
-    """Why a try has decided nothing."""
-
-    # The node is down or busy, or a proxy has no node for now.
-    PASSING = enum.auto()
-    # A kept connection was closed meanwhile. That says nothing about the node.
-    STALE = enum.auto()
-    # This process lacks file descriptors. That says nothing about the node either.
-    LOCAL = enum.auto()
-    # Something else than a node answers.
-    STRANGER = enum.auto()
-    # The scheme is wrong, or the certificate is not trusted. To ask again won't help.
-    MISCONFIGURED = enum.auto()
-
-
-class Failure(NamedTuple):
-    """The outcome of a try that has decided nothing."""
-
-    fault: Fault
-    message: str
-    changed_nothing: bool = False  # The node says so.
+from .http import Garbage, Reader, SpeaksTls
 
 
 class Exchange:

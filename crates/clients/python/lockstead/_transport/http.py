@@ -9,7 +9,8 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any, NamedTuple, cast
 
 from .._address import Address
-from .._api.inputs import Json
+from .._protocol.outcomes import Response
+from .._protocol.values import Json
 
 RESPONSE_BYTES_MAX = 32 << 20
 # `http.client` takes longer for a head than this package for the rest of a call, and heads repeat.
@@ -17,16 +18,6 @@ HEADS_CACHED_MAX = 128
 CACHED_HEAD_BYTES_MAX = 2048
 # A TLS alert or handshake begins like this.
 TLS_RECORDS = (b"\x15\x03", b"\x16\x03")
-
-
-class Response(NamedTuple):
-    """A whole response."""
-
-    status: int
-    body: bytes
-    cluster: str | None
-    leader: str | None
-    is_reusable: bool  # Its connection can take another request.
 
 
 class Head(NamedTuple):

@@ -7,10 +7,11 @@ from typing import cast
 
 from .._address import Address
 from .._platform.steps import Interest, Steps, Wait, now
+from .._protocol.outcomes import Failure, Fault, Response
 from .._retry.loop import LOOKUP_POLL
 from .._transport.connections import Connection, Pool, Progress
-from .._transport.exchange import Failure, Fault, failure_of
-from .._transport.http import Reader, Response
+from .._transport.exchange import failure_of
+from .._transport.http import Reader
 
 # A node shows life every 5 s.
 SILENCE_MAX = 15.0

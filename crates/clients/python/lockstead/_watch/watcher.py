@@ -21,10 +21,10 @@ from .._platform import log
 from .._platform.interrupts import is_from_handler
 from .._platform.steps import Wait, now
 from .._protocol import responses
+from .._protocol.outcomes import Failure, Fault, Response
 from .._protocol.responses import WATCH
 from .._retry.loop import PAUSE_MIN, SLOW
-from .._transport.exchange import Failure, Fault
-from .._transport.http import Response, encode
+from .._transport.http import encode
 from ..errors import Refused, Unavailable
 from .stream import SILENCE_MAX, Stream
 

@@ -4,9 +4,9 @@ import threading
 from collections.abc import Hashable
 from dataclasses import dataclass
 
-from .._api.inputs import Json
 from .._platform import log
 from .._platform.steps import run
+from .._protocol.values import Json
 from .._route import Route
 from ..errors import Error, Unavailable
 

@@ -26,9 +26,10 @@ from apscheduler.schedulers.base import BaseScheduler
 from apscheduler.triggers.cron import CronTrigger
 
 from .._api import inputs
-from .._api.inputs import Duration, Json, Terms
 from .._jobs import returned_work
 from .._platform import log
+from .._protocol.requests import Terms
+from .._protocol.values import Duration, Json
 from .._route import Route
 from ._declarer import Declarer
 from ._runs import WAIT, await_in_loop, await_in_new_loop, take_period

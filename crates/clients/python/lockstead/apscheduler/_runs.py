@@ -8,13 +8,13 @@ from typing import Any
 from apscheduler.triggers.cron import CronTrigger
 
 from .. import _blocking
-from .._api.inputs import Terms
 from .._blocking import Lock
 from .._calls import Calls
 from .._jobs import returned_work
 from .._platform import log
 from .._platform.event_loop import call_soon
 from .._platform.steps import now
+from .._protocol.requests import Terms
 from ..errors import AlreadyDone, Held
 
 # How long a host stands by, in case the host that has the lock fails.

@@ -9,7 +9,7 @@ from datetime import UTC, date
 from apscheduler.triggers.cron import CronTrigger
 
 from .._jobs import zone
-from .._jobs.zone import Zone
+from .._protocol.requests import Zone
 
 WEEK = [date.fromisocalendar(2024, 1, day) for day in range(1, 8)]
 
