@@ -16,7 +16,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, final
 
-from ._calls import Calls
+from ._acquire.call import AcquireCall
+from ._acquire.state import ClientState
 from ._guard.guard import Guard, release_orphan
 from ._platform import greenlets
 from ._platform.interrupts import is_entering_with
@@ -25,30 +26,29 @@ from ._platform.waker import Waker
 from ._protocol import values
 from ._protocol.requests import Terms
 from ._protocol.values import Duration
-from ._registry.registry import Claim
 from ._renewer.hold import Ending, Hold
 from .errors import Error
 
 
-def take(calls: Calls, claim: Claim, *, is_for_block: bool, check: Callable[[], None] | None = None) -> Lock:
+def take(call: AcquireCall, *, is_for_block: bool, check: Callable[[], None] | None = None) -> Lock:
     """`check` is called at least once a second, and may end the wait by raising."""
     try:
-        acquire = calls.acquire(claim)
+        acquire = call.run()
         hold = run(checked(acquire, check) if check else acquire)
-        lock = Lock(calls, hold, claim.terms.keep, is_for_block=is_for_block)
-        calls.renew_in_thread(hold)
+        lock = Lock(call.client, hold, call.claim.terms.keep, is_for_block=is_for_block)
+        call.client.renew_in_thread(hold)
         return lock
     except BaseException:  # Also Ctrl-C, or whatever a signal handler raises.
-        run(calls.undo(claim))
+        run(call.undo())
         raise
 
 
-def take_token(calls: Calls, terms: Terms) -> str:
-    claim = calls.claim(terms, blocks=True, is_for_guard=False)
+def take_token(client: ClientState, terms: Terms) -> str:
+    call = AcquireCall(client, terms, blocks=True, is_for_guard=False)
     try:
-        return run(calls.acquire(claim)).token
+        return run(call.run()).token
     except BaseException:
-        run(calls.undo(claim))
+        run(call.undo())
         raise
 
 
@@ -83,8 +83,8 @@ class Lock(Guard):
     `NotHolder`, and one that began before the fork logs a warning at its end.
     """
 
-    def __init__(self, calls: Calls, hold: Hold, keep: float, *, is_for_block: bool) -> None:
-        super().__init__(calls, hold, keep, is_for_block=is_for_block)
+    def __init__(self, client: ClientState, hold: Hold, keep: float, *, is_for_block: bool) -> None:
+        super().__init__(client, hold, keep, is_for_block=is_for_block)
         # Each thread has its own, so that a refused entry can't release the lock under the thread that has entered.
         self._bound_exits: dict[object, weakref.ref[Callable[..., None]]] = {}
         self._kept_exit: object = None
@@ -178,7 +178,7 @@ class Lock(Guard):
         # A `with` statement has looked up `__exit__` just now, and keeps it until its end.
         bound = self._bound_exit()
         if bound and len(self._open_blocks) == 1:
-            self._hold.alarms.append(weakref.ref(bound, functools.partial(release_orphan, self._calls, self._hold)))
+            self._hold.alarms.append(weakref.ref(bound, functools.partial(release_orphan, self._client, self._hold)))
         elif not (frame and is_entering_with(frame)):
             self._kept_exit = bound  # An `ExitStack` doesn't keep it, and may outlast the statement.
         return self

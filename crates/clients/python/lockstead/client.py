@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any
 
 from ._access import Path
+from ._acquire.call import AcquireCall
 from ._api.decorator import decorator
 from ._api.inputs import Labels, Names, declaration, terms
 from ._blocking import Lock, take, take_token
@@ -124,12 +125,11 @@ class Client:
             zone=zone,
             at=at,
         )
-        calls = self._calls
-        claim = calls.claim(wanted, blocks=True, is_for_guard=True)
+        call = AcquireCall(self._calls, wanted, blocks=True, is_for_guard=True)
         try:
-            return take(calls, claim, is_for_block=is_called_by_with())
+            return take(call, is_for_block=is_called_by_with())
         except BaseException:  # A signal handler may also raise just after `take` has returned.
-            run(calls.undo(claim))
+            run(call.undo())
             raise
 
     def locked[F: Callable[..., Any]](

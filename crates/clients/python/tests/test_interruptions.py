@@ -73,7 +73,7 @@ def test_no_lock_or_place_is_left_wherever_a_handler_raises(client, name):
             sys.setprofile(None)
             if len(seen) == before:
                 break
-        admissions = client._calls._admissions(blocks=True)
+        admissions = client._calls.admissions(blocks=True)
         places = [[*one.queue, *one._open] for one in (admissions.acquires, admissions.releases)]
         print(len(guards) > 1, places, any(admissions.waiters._queues.values()))
         input()

@@ -12,10 +12,9 @@ import pytest
 from support import PATIENCE, eventually, forward, output, refusal
 
 import lockstead
-from lockstead import _calls
 from lockstead._admission.admission import QUIET_MAX, Admission
 from lockstead._admission.limit import LIMIT_FIRST, LIMIT_MIN, AdmissionLimit
-from lockstead._cleanup import queue
+from lockstead._cleanup import cancel, queue
 from lockstead._platform import steps
 from lockstead._retry import loop
 
@@ -97,7 +96,7 @@ def test_places_go_in_order_and_a_caller_that_leaves_as_it_gets_one_passes_it_on
 def test_a_queued_caller_is_woken_when_it_gets_a_place(kind, name, monkeypatch):
     async def main():
         client = kind(timeout=3600)
-        acquires = client._calls._admissions(blocks=kind is lockstead.Client).acquires
+        acquires = client._calls.admissions(blocks=kind is lockstead.Client).acquires
         holders = occupy(acquires, LIMIT_FIRST)
         if kind is lockstead.Client:
             taking = asyncio.ensure_future(asyncio.to_thread(client.acquire, name))
@@ -116,7 +115,7 @@ def test_a_caller_that_is_turned_away_learns_of_the_trouble(proxy, name):
         client = lockstead.AsyncClient(proxy.url, timeout=0)
         with pytest.raises(lockstead.Unavailable, match="no node could"):
             await client.acquire(name)
-        holders = occupy(client._calls._admissions(blocks=False).acquires, LIMIT_FIRST)
+        holders = occupy(client._calls.admissions(blocks=False).acquires, LIMIT_FIRST)
         with pytest.raises(lockstead.Unavailable, match=rf"^nothing was sent.*\({proxy.url}: "):
             await client.acquire(name)
         holders.clear()
@@ -127,7 +126,7 @@ def test_a_caller_that_is_turned_away_learns_of_the_trouble(proxy, name):
 
 def test_a_busy_client_tries_without_a_wait_and_then_waits_without_a_place(proxy, client, name):
     busy = lockstead.Client(proxy.url, timeout=PATIENCE)
-    acquires = busy._calls._admissions(blocks=True).acquires
+    acquires = busy._calls.admissions(blocks=True).acquires
     others = occupy(acquires, QUIET_MAX)
     with ThreadPoolExecutor() as threads, client.lock(name):
         taking = threads.submit(busy.acquire, name, wait=math.inf)
@@ -142,7 +141,7 @@ def test_a_busy_client_tries_without_a_wait_and_then_waits_without_a_place(proxy
 def test_a_blocking_call_does_not_wait_for_the_places_of_its_event_loop(name):
     async def main():
         client = lockstead.AsyncClient()
-        holders = occupy(client._calls._admissions(blocks=False).acquires, LIMIT_FIRST)
+        holders = occupy(client._calls.admissions(blocks=False).acquires, LIMIT_FIRST)
         assert client.locked(name)(lambda: "done")() == "done"
         holders.clear()
 
@@ -153,7 +152,7 @@ def test_a_blocking_call_does_not_wait_for_the_places_of_its_event_loop(name):
 def test_a_forked_child_has_all_its_places(name):
     code = f"""
         client = lockstead.Client()
-        acquires = client._calls._admissions(blocks=True).acquires
+        acquires = client._calls.admissions(blocks=True).acquires
         holders = [acquires.run(1e18, lambda _: iter([None])) for _ in range({LIMIT_FIRST})]
         for holder in holders: next(holder)
         if os.fork() == 0:
@@ -198,7 +197,7 @@ def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, client, name, 
         busy = lockstead.AsyncClient(proxy.url, timeout=PATIENCE)
         tasks = [asyncio.create_task(busy.acquire(f"{name}/{number}", ttl=3600, wait=3600)) for number in range(count)]
         await asyncio.to_thread(eventually, lambda: len(granted) == count)
-        monkeypatch.setattr(_calls, "CLEAN_UP_MAX", PATIENCE)  # No cancel makes room for the next one.
+        monkeypatch.setattr(cancel, "CLEAN_UP_MAX", PATIENCE)  # No cancel makes room for the next one.
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)

@@ -58,7 +58,7 @@ def long_linger(monkeypatch):
 @pytest.mark.usefixtures("long_linger")
 def test_locks_in_a_row_neither_start_nor_wake_a_thread(client, name, monkeypatch):
     take(client, name, 2)
-    eventually(client._calls._background.thread._running.locked)
+    eventually(client._calls.background.thread._running.locked)
     starts = count_calls(monkeypatch, thread, "start_thread")
     wakeups = count_calls(monkeypatch, waker.Waker, "wake")
     take(client, name, 20)
@@ -69,7 +69,7 @@ def test_locks_in_a_row_neither_start_nor_wake_a_thread(client, name, monkeypatc
 def test_a_lock_that_is_due_before_the_end_of_a_nap_wakes_the_thread(proxy, name, monkeypatch):
     client = lasting(proxy)
     take(client, name, 2)
-    eventually(lambda: client._calls._background.thread._waker)
+    eventually(lambda: client._calls.background.thread._waker)
     wakeups = count_calls(monkeypatch, waker.Waker, "wake")
     with client.lock(name, ttl=80):
         assert wakeups
@@ -102,7 +102,7 @@ def test_a_lock_that_woke_nobody_is_renewed_after_its_client_is_dropped(name):
 @pytest.mark.usefixtures("long_linger")
 def test_a_fork_does_not_wait_for_a_thread_that_other_locks_keep_alive(client, name, monkeypatch):
     take(client, name, 2)
-    thread = client._calls._background.thread
+    thread = client._calls.background.thread
     pauses = []
 
     def let_another_caller_run(_seconds):
@@ -119,7 +119,7 @@ def test_a_fork_does_not_wait_for_a_thread_that_other_locks_keep_alive(client, n
 def test_a_lock_that_comes_while_the_thread_gives_up_is_renewed(proxy, name, monkeypatch):
     client = lasting(proxy)
     is_giving_up, is_taken = threading.Event(), threading.Event()
-    thread = client._calls._background.thread
+    thread = client._calls.background.thread
     work = thread._work
 
     def work_and_stall():

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn, cast
 
 from .. import _awaiting, _blocking
+from .._acquire.call import AcquireCall
 from .._jobs import returned_work
 from .._protocol.requests import Terms
 from .._protocol.values import wrong_type
@@ -29,8 +30,8 @@ def _decorate[F: Callable[..., Any]](function: F, route: Route, terms: Terms) ->
 
     @functools.wraps(function)
     def locked(*args: Any, **kwargs: Any) -> Any:
-        calls = route.calls()
-        with _blocking.take(calls, calls.claim(terms, blocks=True, is_for_guard=True), is_for_block=True):
+        call = AcquireCall(route.calls(), terms, blocks=True, is_for_guard=True)
+        with _blocking.take(call, is_for_block=True):
             result = function(*args, **kwargs)
             if inspect.iscoroutine(result):
                 result.close()

@@ -11,7 +11,7 @@ from datetime import datetime
 from types import FrameType
 from typing import Literal, NamedTuple
 
-from .._calls import Calls
+from .._acquire.state import ClientState
 from .._platform import log
 from .._platform.caller import Caller
 from .._platform.interrupts import is_entering_with, is_success
@@ -21,6 +21,7 @@ from .._registry import registry
 from .._registry.caller_holds import Listing
 from .._renewer.hold import Ending, Hold, LostReason
 from ..errors import Error, NotHolder, Unavailable
+from .release import end, end_lost
 
 
 class _Block(NamedTuple):
@@ -35,13 +36,13 @@ class _Block(NamedTuple):
 class Guard:
     """A lock that was granted. `is_for_block` says that a `with` statement is about to take the guard."""
 
-    def __init__(self, calls: Calls, hold: Hold, keep: float, *, is_for_block: bool) -> None:
+    def __init__(self, client: ClientState, hold: Hold, keep: float, *, is_for_block: bool) -> None:
         self.name: str = hold.name
         self.names: list[str] = list(hold.terms.names)
         self.token: str = hold.token
         self.fence: int = hold.fence
         self.period: datetime | None = hold.period
-        self._calls = calls
+        self._client = client
         self._hold = hold
         self._listing = Listing(hold, is_for_block=is_for_block)
         # The only caller that may be in `with` blocks on this guard. It is a dict because `setdefault` is atomic.
@@ -53,7 +54,7 @@ class Guard:
         self._after_success = Ending(keep, "done" if hold.is_scheduled else None)
         # A callback instead of `__del__`, so that none runs after a release: it would swallow a KeyboardInterrupt.
         alarm = release_orphan if is_for_block else _warn_of_orphan
-        hold.alarms.append(weakref.ref(self, functools.partial(alarm, calls, hold)))
+        hold.alarms.append(weakref.ref(self, functools.partial(alarm, client, hold)))
 
     @property
     def held(self) -> bool:
@@ -141,12 +142,12 @@ class Guard:
     def _give_up_lost(self, ending: Ending) -> None:
         self._hold.give_up()
         if not self._hold.left_to_keep(ending):  # After work that is done, a release would only hasten a repeat.
-            self._calls.end_lost(self._hold)
+            end_lost(self._client, self._hold)
 
     def _end(self, ending: Ending) -> Steps[None]:
         self._hold.give_up()
         try:
-            yield from self._calls.end(self._hold, ending)
+            yield from end(self._client, self._hold, ending)
         except NotHolder as refusal:
             self._hold.lose("not_holder", str(refusal))
             raise self._hold.error() from None
@@ -154,7 +155,7 @@ class Guard:
     def _end_in_background(self, ending: Ending) -> Steps[None]:
         """Takes over from an `_end` that was interrupted."""
         self._hold.give_up()
-        yield from self._calls.clean_up(functools.partial(self._calls.end, self._hold, ending))
+        yield from self._client.clean_up(functools.partial(end, self._client, self._hold, ending))
 
     @contextmanager
     def _end_of_block(self, error: BaseException | None) -> Iterator[Ending]:
@@ -184,17 +185,17 @@ def _running_generator(frame: FrameType | None) -> int:
     return id(frame) if frame else 0
 
 
-def release_orphan(calls: Calls, hold: Hold, _reference: object) -> None:
+def release_orphan(client: ClientState, hold: Hold, _reference: object) -> None:
     """Releases a lock whose `with` statement is over, but was interrupted before it could do that."""
     if hold.valid_for():
         hold.give_up()
-        run(calls.clean_up(functools.partial(calls.end, hold, hold.after_failure)))
+        run(client.clean_up(functools.partial(end, client, hold, hold.after_failure)))
     elif not hold.is_given_up:
         hold.give_up()
-        calls.end_lost(hold)
+        end_lost(client, hold)
 
 
-def _warn_of_orphan(_calls: Calls, hold: Hold, _reference: object) -> None:
+def _warn_of_orphan(_client: ClientState, hold: Hold, _reference: object) -> None:
     if not sys.is_finalizing() and hold.valid_for():
         registry.forget(hold)
         message = f"the lock {hold.name!r} was garbage-collected without a release, and is still being renewed"

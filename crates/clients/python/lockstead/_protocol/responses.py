@@ -102,6 +102,13 @@ def use_number_of(answer: Answer) -> int | None:
     return number if answer.code == "other_use" and _is_count(number) else None
 
 
+def body_of(answer: Answer) -> Json:
+    """The body of a success. A refusal raises its error."""
+    if answer.status != 200:
+        raise as_error(answer)
+    return answer.body
+
+
 def as_error(answer: Answer, name: str | None = None) -> Error:
     """What a refusal means. `name` is the lock that was asked for, which `already_done` doesn't repeat."""
     message = printable(answer.body["message"])
@@ -122,6 +129,11 @@ def as_pool_error(answer: Answer, first: str) -> Error:
     if isinstance(error, Held):
         error.args = (f"no lock of the pool is free; {error}",)
     return error
+
+
+def keep_refused(keep: float, answer: Answer, outcome: str = "") -> Refused:
+    message = f"keep is {keep:g} s, which is longer than the longest ttl of this cluster ({as_error(answer)})."
+    return Refused(f"{message}{outcome} To allow more, start the nodes with a higher --ttl-max-ms", answer.code)
 
 
 def warnings_of(answer: Answer) -> list[str]:

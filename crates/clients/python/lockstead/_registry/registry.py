@@ -12,7 +12,6 @@ import math
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from .._cleanup.cancel import CleanupCancel
 from .._cluster import Cluster
 from .._platform.caller import Caller
 from .._platform.steps import Steps, now
@@ -22,15 +21,10 @@ from .table import Table
 
 
 class Claim:
-    """An acquire under way, and what would have to be undone if it ended now."""
+    """An acquire in flight."""
 
     def __init__(self, terms: Terms, cluster: Cluster, caller: Caller, *, is_for_guard: bool) -> None:
         self.terms, self.cluster, self.caller, self.is_for_guard = terms, cluster, caller, is_for_guard
-        # The cancel of the request, for as long as a copy of it may have a grant or a place in the queue.
-        self.cancel: CleanupCancel | None = None
-        self.hold: Hold | None = None
-        # The header `lockstead-holds`. Only an acquire with a wait has one.
-        self.caller_holds = ""
         # Tokens whose release this process has begun since the request was made. That release may end a grant of one.
         self.freed: set[str] = set()
 

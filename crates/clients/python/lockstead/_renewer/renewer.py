@@ -1,5 +1,8 @@
 """The renewals of many locks: a queue in the order in which they are due, and a bounded number under way.
 
+A failed renewal is retried here: `_renew` runs the retry loop until the lock expires, and after a refusal `_stop` puts the
+lock back into the queue.
+
 Renewals that are due together go in a batch. A lock that it leaves undecided goes back into the queue with a `trouble`,
 and into a batch for the next node.
 """

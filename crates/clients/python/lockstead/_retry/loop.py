@@ -1,4 +1,4 @@
-"""The tries of one request: which node is asked when, and which answer decides.
+"""The retry loop, which every request but a batch or a watch goes through: which node is asked when, and what decides.
 
 Invariants:
 1. A slow try stays open while others are started. The first deciding answer wins.
@@ -434,3 +434,17 @@ class RetryLoop:
             else:
                 sockets.append(exchange.interest)
         return Wait(until, sockets)
+
+
+def ask(cluster: Cluster, timeout: float, path: str, body: Json | None = None) -> Steps[Answer]:
+    """The answer to a request that needs no admission."""
+    budget = Budget.of(timeout)
+    yield from learn_cluster(cluster, budget)
+    return (yield from RetryLoop(cluster, path, body, budget).run()).answer
+
+
+def learn_cluster(cluster: Cluster, budget: Budget, on_trouble: Callable[[str], None] | None = None) -> Steps[None]:
+    """The first request must not take a lock in a wrong cluster. This tells which one is ours."""
+    if cluster.id is None:
+        reply = yield from RetryLoop(cluster, LIVEZ, None, budget, on_trouble=on_trouble).run()
+        responses.body_of(reply.answer)

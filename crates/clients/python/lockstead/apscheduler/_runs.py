@@ -8,6 +8,7 @@ from typing import Any
 from apscheduler.triggers.cron import CronTrigger
 
 from .. import _blocking
+from .._acquire.call import AcquireCall
 from .._blocking import Lock
 from .._calls import Calls
 from .._jobs import returned_work
@@ -31,8 +32,8 @@ class _WaitIsOver(Exception):
 
 def take(calls: Calls, terms: Terms, check: Callable[[], None] | None = None) -> Lock:
     # A host that waits only stands by, which is no sign of trouble.
-    claim = calls.claim(terms._replace(labels={"standby": "true"}), blocks=True, is_for_guard=True)
-    return _blocking.take(calls, claim, is_for_block=True, check=check)
+    call = AcquireCall(calls, terms._replace(labels={"standby": "true"}), blocks=True, is_for_guard=True)
+    return _blocking.take(call, is_for_block=True, check=check)
 
 
 def take_period(calls: Calls, terms: Terms, trigger: CronTrigger, is_wait_over: Callable[[], bool]) -> Lock | None:
