@@ -1,4 +1,7 @@
-"""The API key and the trusted certificates, for nodes at https addresses."""
+"""The API key and the trusted certificates, for nodes at https addresses.
+
+Job stores pickle `Access` with a client, so its module, its name and its fields must stay. It belongs to `_transport`.
+"""
 
 import os
 import re

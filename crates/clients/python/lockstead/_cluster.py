@@ -1,4 +1,7 @@
-"""A client's knowledge of its cluster: which one it is, who leads, and which addresses work."""
+"""A client's knowledge of its cluster: which one it is, who leads, and which addresses work.
+
+Job stores pickle `Cluster` with a client, so its module, its name and its fields must stay. It belongs to `_retry`.
+"""
 
 import math
 import os

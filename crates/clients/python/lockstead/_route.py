@@ -2,6 +2,8 @@
 
 A program often makes its client at import, before any fixture has run. So the choice is made at each call. A guard or a
 watch stays with the cluster where it began.
+
+Job stores pickle `Route` with a client, so its module, its name and its fields must stay. It belongs to `_api`.
 """
 
 import ipaddress

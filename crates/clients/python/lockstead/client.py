@@ -53,6 +53,7 @@ class Client:
         ca: Path | None = None,
         key_file: Path | None = None,
     ) -> None:
+        # Job stores pickle clients, so this field must stay.
         self._route = Route(endpoints, timeout, key, key_file, ca)
 
     @property

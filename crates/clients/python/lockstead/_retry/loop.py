@@ -1,4 +1,6 @@
-"""The retry loop, which every request but a batch or a watch goes through: which node is asked when, and what decides.
+"""The retry loop of one request: which node is asked when, and which answer decides.
+
+Every request goes through it, except for batches of renewals and watches.
 
 Invariants:
 1. A slow try stays open while others are started. The first deciding answer wins.
