@@ -4,7 +4,7 @@ import json
 import pickle
 
 import pytest
-from support import forward
+from support import PATIENCE, forward, refusal
 
 import lockstead
 
@@ -30,6 +30,15 @@ def test_work_under_several_locks_keeps_them_all(client, name):
     with pytest.raises(lockstead.Held, match="the work was done") as held:
         client.lock(f"{name}/3", also=[f"{name}/2"], keep=600, wait=60)
     assert held.value.name == f"{name}/2"
+
+
+@pytest.mark.parametrize(("fields", "seconds"), [({"max": 90_000}, 90), ({"max": "90000"}, 60), ({}, 60)])
+def test_a_refused_keep_lasts_for_the_longest_ttl_or_else_for_its_own(proxy, name, fields, seconds):
+    too_long = refusal(400, "invalid_ttl", allowed="an integer from 100 to 5000", **fields)
+    proxy.answer = lambda asked: too_long if asked.body.get("ttl_ms", 0) > 90_000 else forward(asked).whole()
+    lock = lockstead.Client(proxy.url, timeout=PATIENCE).lock(name, ttl=60)
+    with pytest.raises(lockstead.Refused, match=f"kept for {seconds} s instead"):
+        lock.keep(600)
 
 
 def test_a_full_semaphore_counts_its_holders_and_names_the_oldest(client, name):

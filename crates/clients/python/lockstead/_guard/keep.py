@@ -1,9 +1,7 @@
 """The keep: after the work, a renewal with `done` keeps the lock from everyone for a while."""
 
-import re
-
 from .._platform.steps import Steps, now
-from .._protocol.responses import RENEW, Answer, body_of, keep_refused
+from .._protocol.responses import RENEW, Answer, body_of, keep_refused, max_of
 from .._protocol.values import ms
 from .._renewer.hold import Hold
 from .._retry.loop import Budget, Reply, RetryLoop
@@ -14,8 +12,8 @@ def keep_lock(hold: Hold, keep: float, left: float) -> Steps[None]:
     answer = yield from _mark_done(hold, ms(left))
     if answer.code == "invalid_ttl":
         # The other hosts must not do the work at once, so the lock is kept for as long as it can be.
-        allowed = re.search(r"\d+ to (\d{1,18})", f"{answer.body.get('allowed')} {answer.body['message']}")
-        kept_ms = min(int(allowed[1]), ms(left)) if allowed else ms(hold.ttl)
+        max_ms = max_of(answer)
+        kept_ms = min(max_ms, ms(left)) if max_ms else ms(hold.ttl)
         is_kept = (yield from _mark_done(hold, kept_ms)).status == 200
         raise keep_refused(keep, answer, f" The lock is kept for {kept_ms / 1000:g} s instead." if is_kept else "")
     body_of(answer)

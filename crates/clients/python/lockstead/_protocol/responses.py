@@ -102,6 +102,12 @@ def use_number_of(answer: Answer) -> int | None:
     return number if answer.code == "other_use" and _is_count(number) else None
 
 
+def max_of(answer: Answer) -> int | None:
+    """The highest value of the field that a refusal is about, if it says so."""
+    highest = answer.body.get("max")
+    return highest if _is_count(highest) else None
+
+
 def body_of(answer: Answer) -> Json:
     """The body of a success. A refusal raises its error."""
     if answer.status != 200:
