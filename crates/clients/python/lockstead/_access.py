@@ -15,6 +15,8 @@ Path = str | os.PathLike[str]
 
 # A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
 KEY_FILE_BYTES_MAX = 8192 + 64
+# OpenSSL skips a certificate in silence if it doesn't begin at the start of a line.
+INDENTED = re.compile(r"^[ \t\ufeff]+-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.MULTILINE | re.DOTALL)
 
 
 class Access:
@@ -43,9 +45,11 @@ class Access:
 
         self.key = _read(self._file) if self._file else _checked(self.key, "the key")
         try:
-            self.tls = ssl.create_default_context(cafile=ca or None)
+            self.tls = _trusting(ca)
         except ssl.SSLError as error:  # Its text doesn't show a `filename`.
-            error.strerror = f"the certificates to trust can't be read from {ca}: {error.strerror}"
+            error.strerror = (
+                f"the certificates to trust can't be read from {ca}, which must be PEM in UTF-8: {error.strerror}"
+            )
             raise
         except OSError as error:
             error.filename = ca  # Else nobody knows which file is missing.
@@ -65,6 +69,19 @@ class Access:
         return False
 
 
+def _trusting(ca: str) -> ssl.SSLContext:
+    context = ssl.create_default_context(cafile=ca or None)
+    if os.path.isfile(ca):  # A pipe can be read only once.
+        with open(ca, encoding="utf-8-sig", errors="replace") as file:
+            text = file.read()
+        if "\0" in text:  # OpenSSL has skipped that part of the bundle.
+            raise ssl.SSLError(ssl.SSL_ERROR_SSL, "a part of it is no text")
+        for certificate in INDENTED.findall(text):
+            lines = certificate.encode("ascii", errors="ignore").decode().splitlines()
+            context.load_verify_locations(cadata="\n".join(map(str.strip, lines)))
+    return context
+
+
 def _read(file: str) -> str:
     if re.match(r"[^\w./]*(lsk_|eyJ)", file) and not os.path.exists(file):
         raise ValueError("the key file must be the path of a file, not the key itself")
@@ -74,8 +91,8 @@ def _read(file: str) -> str:
     except OSError as error:
         raise OSError(error.errno, f"can't read the key file: {error.strerror}", file) from None
     if len(content) > KEY_FILE_BYTES_MAX:
-        raise ValueError(f"the key file {file} is too large: it should have one line, the key")
-    key = _checked(content.decode("utf-8-sig", errors="replace"), f"the key file {file}")
+        raise ValueError(f"the key file {file} is too large: it must be UTF-8, with only the key")
+    key = _checked(content.decode("utf-8-sig", errors="replace"), f"the key file {file} must be UTF-8, and its key")
     if not key:
         raise ValueError(f"the key file {file} is empty")
     return key
