@@ -62,7 +62,7 @@ def test_a_message_is_logged_wherever_it_meets_a_writer_that_is_leaving(name):
         log.WRITER_IDLE_MAX = 0
         def strike(frame, event, _):
             global steps_left
-            if event == "c_return" and frame.f_globals is vars(_log):
+            if event == "c_return" and frame.f_globals is vars(log):
                 steps_left -= 1
                 if steps_left == 0:
                     with log.deferred(): log.warning("second")
