@@ -332,7 +332,7 @@ mod tests {
             (NewKeyBody { expires_in_ms: Some(0), ..right.clone() }, "expires_in_ms"),
             (NewKeyBody { locks_max: Some(0), ..right }, "locks_max"),
         ] {
-            assert_eq!(KeyChange::try_from(wrong), Err(field));
+            assert_eq!(KeyChange::try_from(wrong), Err(Fault::Field(field)));
         }
     }
 }
