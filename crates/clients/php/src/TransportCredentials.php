@@ -93,8 +93,8 @@ final class TransportCredentials
     {
         // OpenSSL drops a byte order mark only at the start of the file, and right after a certificate.
         $text = (string) preg_replace('/(\A|-----\h*\r?\n)\xEF\xBB\xBF/', '$1', $text);
-        $meant = preg_match_all('/^[^#\n]*BEGIN [\w ]*CERTIFICATE-/m', $text);
-        $readable = preg_match_all('/^-----BEGIN [\w ]*CERTIFICATE-----\h*\r?$/m', $text);
+        $meant = (int) preg_match_all('/^[^#\n]*BEGIN [\w ]*CERTIFICATE-/m', $text);
+        $readable = (int) preg_match_all('/^-----BEGIN [\w ]*CERTIFICATE-----\h*\r?$/m', $text);
         // UTF-16 and DER have zero bytes.
         return $meant > 0 && $readable === $meant && !str_contains($text, "\0");
     }
