@@ -98,8 +98,9 @@ final class JobsZoneTest extends TestCase
             static function createDefault() { return new self(); }
             function getID() { return "%s"; }
         }';
-        // Without php.ini the real extension is not loaded.
-        $options = ['-n', '-d', 'date.timezone=Europe/Berlin'];
+        // Without php.ini the real extension is not loaded. Nor is curl, unless it is compiled in.
+        $hasCurl = (new Program(['-n'], $this->name, ''))->said() === '';
+        $options = ['-n', ...($hasCurl ? [] : ['-d', 'extension=curl']), '-d', 'date.timezone=Europe/Berlin'];
         $said = fn (string $code) => $this->onHost('true', $windows . $code . self::BOTH_CALLS, $options)->said();
         self::assertStringContainsString("Can't tell this host's time zone", $said(''));
         self::assertStringContainsString("Can't tell this host's time zone", $said(sprintf($intl, 'Etc/Unknown')));
