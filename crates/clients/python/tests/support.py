@@ -17,11 +17,11 @@ from typing import Any, NamedTuple
 import lockstead
 
 NODE = os.environ.get("LOCKSTEAD_ENDPOINTS", "http://127.0.0.1:7401").split(",")[0]
-PATIENCE = 60
+TIMEOUT = 60
 
 
 def eventually(condition: Callable[[], object]) -> None:
-    end = time.monotonic() + PATIENCE
+    end = time.monotonic() + TIMEOUT
     while not condition():
         assert time.monotonic() < end, "the condition never came true"
         time.sleep(0.01)
@@ -35,7 +35,7 @@ def running_threads() -> set[int]:
 def program(code: str, name: str, first: str = "") -> subprocess.Popen[str]:
     """Starts a program that has a `client` and the `name` of a lock. `first` comes before its imports."""
     head = f"{first}\nimport asyncio, functools, os, signal, sys, time, lockstead\nname = {name!r}\n"
-    head += f"client = lockstead.Client(timeout={PATIENCE})\n"
+    head += f"client = lockstead.Client(timeout={TIMEOUT})\n"
     return subprocess.Popen(
         [sys.executable, "-uBc", head + textwrap.dedent(code)],
         cwd=Path(lockstead.__file__).parents[1],
@@ -47,7 +47,7 @@ def program(code: str, name: str, first: str = "") -> subprocess.Popen[str]:
 
 
 def output(code: str, name: str, first: str = "") -> str:
-    return program(code, name, first).communicate(timeout=5 * PATIENCE)[0].strip()
+    return program(code, name, first).communicate(timeout=5 * TIMEOUT)[0].strip()
 
 
 def response(status: int, body: bytes, **headers: object) -> bytes:
@@ -124,7 +124,7 @@ def refusal(status: int, code: str, **fields: object) -> bytes:
 
 
 def forward(asked: Asked) -> Said:
-    node = HTTPConnection(NODE.removeprefix("http://"), timeout=PATIENCE)
+    node = HTTPConnection(NODE.removeprefix("http://"), timeout=TIMEOUT)
     try:
         body = json.dumps(asked.body) if asked.body else None
         node.request("POST" if body else "GET", asked.path, body, {"content-type": "application/json"})

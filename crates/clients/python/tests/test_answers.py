@@ -4,7 +4,7 @@ import json
 import threading
 
 import pytest
-from support import PATIENCE, eventually, forward, response
+from support import TIMEOUT, eventually, forward, response
 
 import lockstead
 
@@ -37,7 +37,7 @@ def test_a_spoilt_answer_is_asked_for_again(kind, result, proxy, client, name, h
         return SPOILT[how](forward(asked)) if is_first else b"HTTP/1.1 103 Hints\r\n\r\n" + chunked(forward(asked))
 
     proxy.answer = answer
-    client.release(name, result(kind(proxy.url, timeout=PATIENCE).acquire(name)))
+    client.release(name, result(kind(proxy.url, timeout=TIMEOUT).acquire(name)))
     assert len(proxy.bodies("acquire")) > 1
     assert len({body["request_id"] for body in proxy.bodies("acquire")}) == 1
 
@@ -56,7 +56,7 @@ def test_a_slow_try_stays_open_and_wins(kind, result, proxy, name):
             second.set()
             return proxy.hang()
         if asked.path.endswith("acquire"):
-            second.wait(PATIENCE)
+            second.wait(TIMEOUT)
         return forward(asked).whole()
 
     proxy.answer = answer
@@ -82,7 +82,7 @@ def test_a_grant_that_is_over_when_it_arrives_is_asked_for_anew(proxy, client, n
         return said.whole()
 
     proxy.answer = answer
-    with lockstead.Client(proxy.url, timeout=PATIENCE).lock(name) as lock:
+    with lockstead.Client(proxy.url, timeout=TIMEOUT).lock(name) as lock:
         assert lock.held
 
 
@@ -100,19 +100,19 @@ def test_a_hint_that_leads_elsewhere_gets_no_secret_and_ends_no_call(new_proxy, 
         return response(502, b"") if is_down else forward(asked).whole(lockstead_leader=hinted.url)
 
     given.answer = answer
-    assert lockstead.Client(given.url, timeout=PATIENCE).acquire(name)
+    assert lockstead.Client(given.url, timeout=TIMEOUT).acquire(name)
     assert {asked.path for asked in hinted.asked} == {"/livez"}
 
 
 def test_a_hint_that_leads_to_our_cluster_stands_in_for_the_endpoints(new_proxy, name):
     given, hinted = new_proxy(), new_proxy()
     given.answer = lambda asked: b"" if asked.body else forward(asked).whole(lockstead_leader=hinted.url)
-    assert lockstead.Client(given.url, timeout=PATIENCE).acquire(name)
+    assert lockstead.Client(given.url, timeout=TIMEOUT).acquire(name)
     assert hinted.asked[0].path == "/livez"
 
 
 def test_connections_are_kept(kind, result, proxy, name):
-    client = kind(proxy.url, timeout=PATIENCE)
+    client = kind(proxy.url, timeout=TIMEOUT)
     for _ in range(20):
         result(client.get(name))
     assert len({asked.port for asked in proxy.asked}) < len(proxy.asked) - 10

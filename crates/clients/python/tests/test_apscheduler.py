@@ -20,7 +20,7 @@ from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from apscheduler.schedulers.background import BackgroundScheduler
 from apscheduler.triggers.cron import CronTrigger
 from apscheduler.triggers.interval import IntervalTrigger
-from support import PATIENCE, Asked, eventually, forward, output, refusal, response
+from support import TIMEOUT, Asked, eventually, forward, output, refusal, response
 
 import lockstead
 from lockstead.apscheduler import add_job_on_one_host, run_on_one_host
@@ -51,7 +51,7 @@ class Host:
 
     def outcome(self) -> Any:
         """What the next run has returned or raised."""
-        event = self._events.get(timeout=PATIENCE)
+        event = self._events.get(timeout=TIMEOUT)
         assert event.code in (EVENT_JOB_EXECUTED, EVENT_JOB_ERROR), "a run was dropped"
         return event.exception or event.retval
 
@@ -217,7 +217,7 @@ def test_a_lock_name_belongs_to_one_job_until_that_is_replaced_or_removed(new_ho
 
 
 def test_fifty_late_jobs_all_run_at_once_on_three_hosts(new_host, name) -> None:
-    hosts, together = [new_host(is_started=False) for _ in range(3)], threading.Barrier(50, timeout=PATIENCE)
+    hosts, together = [new_host(is_started=False) for _ in range(3)], threading.Barrier(50, timeout=TIMEOUT)
     for host in hosts:
         for number in range(50):
             host.add(together.wait, **only(FIRST), lock_name=f"{name}/{number}")
@@ -238,7 +238,7 @@ def test_a_host_that_stands_by_runs_a_job_that_has_failed(host, client, name) ->
 
 def test_the_last_time_that_comes_during_a_run_is_run_after_it(host, client, name) -> None:
     end = threading.Event()
-    add = functools.partial(host.add, end.wait, args=[PATIENCE], lock_name=name, id="one", replace_existing=True)
+    add = functools.partial(host.add, end.wait, args=[TIMEOUT], lock_name=name, id="one", replace_existing=True)
     add(**only(FIRST))
     eventually(lambda: client.get(name))
     add(**only(SECOND))
@@ -254,7 +254,7 @@ def test_a_shutdown_waits_for_a_run_but_not_for_another_host(host, client, name)
     end = threading.Event()
     with client.lock(name, schedule="0 3 * * *", zone="UTC", at=FIRST):
         host.add(lambda: "ran", **only(FIRST), lock_name=name)
-        host.add(lambda: end.wait(PATIENCE), **only(FIRST), lock_name=f"{name}/own")
+        host.add(lambda: end.wait(TIMEOUT), **only(FIRST), lock_name=f"{name}/own")
         eventually(lambda: waiters(client, name) and client.get(f"{name}/own"))
         shutdown = threading.Thread(target=host.scheduler.shutdown)
         shutdown.start()
@@ -340,7 +340,7 @@ def test_a_shutdown_cancels_a_coroutine_which_keeps_the_lock_until_it_has_ended(
 
         host.add(job, **only(FIRST), lock_name=name)
         host.scheduler.start()
-        await asyncio.wait_for(started.wait(), PATIENCE)
+        await asyncio.wait_for(started.wait(), TIMEOUT)
         host.scheduler.shutdown()
         assert isinstance(await asyncio.to_thread(host.outcome), asyncio.CancelledError)
         assert held
@@ -359,7 +359,7 @@ def test_a_coroutine_whose_loop_is_closed_has_failed(client, name) -> None:
 
     host.add(job, **only(FIRST), lock_name=name)
     host.scheduler.start()
-    loop.run_until_complete(asyncio.wait_for(started, PATIENCE))
+    loop.run_until_complete(asyncio.wait_for(started, TIMEOUT))
     loop.close()
     assert "loop ended" in str(host.outcome())
     assert client.job(name)["last_success"] is None
@@ -519,7 +519,7 @@ def test_a_coroutine_that_returns_when_a_shutdown_cancels_it_has_failed(client, 
 
         host.add(job, **only(FIRST), lock_name=name)
         host.scheduler.start()
-        await asyncio.wait_for(started.wait(), PATIENCE)
+        await asyncio.wait_for(started.wait(), TIMEOUT)
         host.scheduler.shutdown()
         return await asyncio.to_thread(host.outcome)
 

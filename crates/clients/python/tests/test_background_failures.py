@@ -5,7 +5,7 @@ import logging
 import threading
 
 import pytest
-from support import PATIENCE, eventually, output, refusal
+from support import TIMEOUT, eventually, output, refusal
 from test_renewals import lasting
 
 import lockstead
@@ -55,7 +55,7 @@ def test_the_locks_of_a_batch_that_could_not_be_built_are_renewed(proxy, name, m
 
 def test_a_host_is_looked_up_if_there_was_no_memory_for_a_named_thread(proxy, name, monkeypatch):
     failed = fail_once(monkeypatch, threading.Thread, "start", lambda thread: thread.name == "lockstead-lookup")
-    assert lockstead.Client(f"localhost:{proxy.server_port}", timeout=PATIENCE).get(name) is None
+    assert lockstead.Client(f"localhost:{proxy.server_port}", timeout=TIMEOUT).get(name) is None
     assert failed.is_set()
 
 
@@ -63,7 +63,7 @@ def test_a_log_handler_that_raises_does_not_hide_a_loss(client, name, monkeypatc
     lock = client.lock(name, ttl=80)
     monkeypatch.setattr(logging.getLogger("lockstead"), "handlers", [logging.Handler()])  # Its `emit` raises.
     lock._hold.deadline = 0
-    assert lock.wait_until_lost(PATIENCE)
+    assert lock.wait_until_lost(TIMEOUT)
 
 
 @pytest.fixture
@@ -72,7 +72,7 @@ def stalled_log(monkeypatch, caplog):
     is_over = threading.Event()
     outcomes = []
     handler = logging.Handler()
-    handler.handle = lambda _: outcomes.append(is_over.wait(0 if outcomes else PATIENCE / 2))
+    handler.handle = lambda _: outcomes.append(is_over.wait(0 if outcomes else TIMEOUT / 2))
     caplog.set_level(logging.DEBUG, "lockstead")
     monkeypatch.setattr(logging.getLogger("lockstead"), "handlers", [handler])
     yield
@@ -97,7 +97,7 @@ def test_renewals_go_on_while_the_log_is_stalled(proxy, name):
 @pytest.mark.usefixtures("stalled_log")
 def test_the_renewals_of_an_event_loop_go_on_while_the_log_is_stalled(proxy, name):
     async def main():
-        async with lockstead.AsyncClient(proxy.url, timeout=PATIENCE).lock(name, ttl=80) as lock:
+        async with lockstead.AsyncClient(proxy.url, timeout=TIMEOUT).lock(name, ttl=80) as lock:
             await asyncio.to_thread(eventually, lambda: lock.valid_for > 60)
 
     refuse_first_renewal(proxy)
@@ -108,7 +108,7 @@ def test_the_renewals_of_an_event_loop_go_on_while_the_log_is_stalled(proxy, nam
 def test_a_stalled_log_does_not_hide_a_loss(client, name):
     lock = client.lock(name, ttl=80)
     lock._hold.deadline = 0
-    assert lock.wait_until_lost(PATIENCE)
+    assert lock.wait_until_lost(TIMEOUT)
 
 
 def test_a_loss_is_on_its_way_to_the_log_before_a_waiter_can_end_the_program(client, name, monkeypatch):

@@ -5,7 +5,7 @@ import json
 import time
 
 import pytest
-from support import PATIENCE, Said
+from support import TIMEOUT, Said
 
 import lockstead
 
@@ -44,7 +44,7 @@ class Program:
         self.kind, self.result, self.skipped, self.locks = kind, result, 0, []
 
     def connect(self, *proxies):
-        self.client = self.kind([proxy.url for proxy in proxies], timeout=PATIENCE)
+        self.client = self.kind([proxy.url for proxy in proxies], timeout=TIMEOUT)
 
     def take(self, count):
         for _ in range(count):
@@ -57,7 +57,7 @@ class Program:
 
     def until(self, condition, pace=0):
         """`pace` is how far the clock moves between two looks."""
-        end = time.monotonic() + PATIENCE
+        end = time.monotonic() + TIMEOUT
         while not condition():
             assert time.monotonic() < end, "the condition never came true"
             self.skipped += pace

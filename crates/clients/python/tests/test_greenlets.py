@@ -7,7 +7,7 @@ import subprocess
 import textwrap
 
 import pytest
-from support import NODE, PATIENCE, output
+from support import NODE, TIMEOUT, output
 
 QUIET = "import warnings; warnings.simplefilter('ignore')\n"
 PATCHES = {
@@ -136,7 +136,7 @@ def test_locks_are_renewed_over_tls_at_a_host_name(run, new_proxy, tmp_path):
     certificate, key = str(tmp_path / "certificate.pem"), str(tmp_path / "key.pem")
     command = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=localhost"
     options = ["-addext", "subjectAltName=DNS:localhost", "-out", certificate, "-keyout", key]
-    subprocess.run([*command.split(), *options], check=True, capture_output=True, timeout=PATIENCE)
+    subprocess.run([*command.split(), *options], check=True, capture_output=True, timeout=TIMEOUT)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
     url = new_proxy(context).url

@@ -13,7 +13,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import pytest
-from support import NODE, PATIENCE, forward
+from support import NODE, TIMEOUT, forward
 
 import lockstead
 
@@ -104,7 +104,7 @@ def test_a_key_file_must_be_utf8(tmp_path, encoding, length):
 @pytest.fixture(scope="module")
 def two_cas():
     command = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout /dev/null -subj"
-    return [subprocess.check_output([*command.split(), f"/CN={name}"], text=True, timeout=PATIENCE) for name in "ab"]
+    return [subprocess.check_output([*command.split(), f"/CN={name}"], text=True, timeout=TIMEOUT) for name in "ab"]
 
 
 @pytest.mark.parametrize(("between", "indent"), [("\ufeff", ""), ("\n\ufeff", ""), (" ", ""), ("", "  ")])

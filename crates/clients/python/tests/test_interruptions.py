@@ -4,7 +4,7 @@ import asyncio
 import os
 
 import pytest
-from support import PATIENCE, eventually, forward, output, program
+from support import TIMEOUT, eventually, forward, output, program
 
 import lockstead
 
@@ -41,7 +41,7 @@ def test_a_job_that_a_signal_ends_is_not_done(client, name, job):
     with program(HANDLERS + job, name) as process:
         assert process.stdout.readline() == "begun\n"
         process.terminate()
-        assert process.wait(PATIENCE) == 0
+        assert process.wait(TIMEOUT) == 0
     assert client.get(name) is None
 
 
@@ -81,7 +81,7 @@ def test_no_lock_or_place_is_left_wherever_a_handler_raises(client, name):
     with program(code, name) as process:
         assert process.stdout.readline() == "True [[], []] False\n"
         eventually(lambda: list(client.list(name)) == [])
-        process.communicate("\n", PATIENCE)
+        process.communicate("\n", TIMEOUT)
 
 
 def test_a_timeout_error_of_a_handler_ends_a_wait(client, name):
@@ -94,7 +94,7 @@ def test_a_timeout_error_of_a_handler_ends_a_wait(client, name):
     with client.lock(name), program(code, name) as process:
         eventually(lambda: client.get(name)["waiters"])
         process.terminate()
-        assert process.communicate(timeout=PATIENCE)[0] == "timed out\n"
+        assert process.communicate(timeout=TIMEOUT)[0] == "timed out\n"
 
 
 @pytest.mark.parametrize("call", ["acquire", "release"])
@@ -189,4 +189,4 @@ def test_a_forked_child_does_not_cancel_the_wait_of_its_parent(client, name):
             eventually(lambda: client.get(name)["waiters"])
             process.terminate()
             assert process.stdout.readline() == "the child has ended\n"
-        assert process.communicate(timeout=PATIENCE)[0] == "taken\n"
+        assert process.communicate(timeout=TIMEOUT)[0] == "taken\n"

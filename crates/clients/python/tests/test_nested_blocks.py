@@ -6,7 +6,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import PATIENCE, eventually, output
+from support import TIMEOUT, eventually, output
 
 import lockstead
 
@@ -74,7 +74,7 @@ def test_each_block_reports_a_loss(client, name):
 def test_another_thread_is_refused_and_ends_nothing(client, name):
     with client.lock(name) as lock, ThreadPoolExecutor() as pool:
         with pytest.raises(lockstead.NotHolder, match="another thread"):
-            pool.submit(enter, lock).result(PATIENCE)
+            pool.submit(enter, lock).result(TIMEOUT)
         assert lock.held
     assert client.get(name) is None
 
@@ -87,7 +87,7 @@ def test_a_thread_that_comes_second_by_a_hair_ends_nothing(client, name):
     def overtake(frame, event, _):
         if event == "call" and frame.f_code.co_name == "__enter__":
             sys.setprofile(None)
-            exits.append(pool.submit(getattr, lock, "__exit__").result(PATIENCE))
+            exits.append(pool.submit(getattr, lock, "__exit__").result(TIMEOUT))
 
     with ThreadPoolExecutor() as pool:
         sys.setprofile(overtake)
@@ -114,7 +114,7 @@ def test_of_five_tasks_one_gets_into_a_guard(name):
 def test_a_block_may_begin_and_end_in_other_threads_than_the_one_that_took_the_lock(client, name):
     lock = client.lock(name)
     with ThreadPoolExecutor() as pool:
-        pool.submit(lock.__enter__).result(PATIENCE)
+        pool.submit(lock.__enter__).result(TIMEOUT)
     lock.__exit__(None, None, None)
     assert client.get(name) is None
 
@@ -336,7 +336,7 @@ def test_no_block_begins_on_a_lost_lock(client, name):
     with contextlib.suppress(lockstead.NotHolder), outer:
         for lock in outer, alone:
             client.release(lock.name, lock.token)
-            assert lock.wait_until_lost(PATIENCE)
+            assert lock.wait_until_lost(TIMEOUT)
             with pytest.raises(lockstead.NotHolder, match="was lost"), lock:
                 pytest.fail("the block has run")
 
@@ -345,7 +345,7 @@ def test_no_block_of_a_task_begins_on_a_lost_lock(client, name):
     async def main():
         lock = await lockstead.AsyncClient().lock(name, ttl=2)
         client.release(name, lock.token)
-        assert await asyncio.wait_for(lock.wait_until_lost(), PATIENCE)
+        assert await asyncio.wait_for(lock.wait_until_lost(), TIMEOUT)
         async with lock:
             pytest.fail("the block has run")
 

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
-from support import PATIENCE, eventually, forward, output, refusal
+from support import TIMEOUT, eventually, forward, output, refusal
 
 import lockstead
 from lockstead._admission.admission import QUIET_MAX, Admission
@@ -104,9 +104,9 @@ def test_a_queued_caller_is_woken_when_it_gets_a_place(kind, name, monkeypatch):
             taking = asyncio.ensure_future(client.acquire(name))
         await asyncio.to_thread(eventually, lambda: acquires.queue[-1].admitted.listener)
         await asyncio.to_thread(holders.clear)
-        await asyncio.wait_for(taking, PATIENCE)
+        await asyncio.wait_for(taking, TIMEOUT)
 
-    monkeypatch.setattr(steps, "WAKEUP_NAP_MAX", 1.5 * PATIENCE)
+    monkeypatch.setattr(steps, "WAKEUP_NAP_MAX", 1.5 * TIMEOUT)
     asyncio.run(main())
 
 
@@ -125,7 +125,7 @@ def test_a_caller_that_is_turned_away_learns_of_the_trouble(proxy, name):
 
 
 def test_a_busy_client_tries_without_a_wait_and_then_waits_without_a_place(proxy, client, name):
-    busy = lockstead.Client(proxy.url, timeout=PATIENCE)
+    busy = lockstead.Client(proxy.url, timeout=TIMEOUT)
     acquires = busy._calls.admissions(blocks=True).acquires
     others = occupy(acquires, QUIET_MAX)
     with ThreadPoolExecutor() as threads, client.lock(name):
@@ -166,9 +166,9 @@ def test_a_pause_keeps_releases_in_the_client_and_they_all_succeed_after_it(prox
     resumed, count = threading.Event(), 2 * LIMIT_FIRST + 20
 
     async def main():
-        client = lockstead.AsyncClient(proxy.url, timeout=PATIENCE)
+        client = lockstead.AsyncClient(proxy.url, timeout=TIMEOUT)
         await client.get(name)
-        proxy.answer = lambda asked: resumed.wait(PATIENCE) and forward(asked).whole()
+        proxy.answer = lambda asked: resumed.wait(TIMEOUT) and forward(asked).whole()
         releases = [client.release(f"{name}/{number}", "0" * 32) for number in range(count)]
         outcomes = asyncio.gather(*releases, return_exceptions=True)
         await asyncio.to_thread(eventually, lambda: len(sent := names(proxy, "release")) > len(set(sent)))
@@ -184,7 +184,7 @@ def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, client, name, 
 
     def answer(asked):
         if asked.path.endswith("cancel"):
-            resumed.wait(PATIENCE)
+            resumed.wait(TIMEOUT)
         elif asked.body.get("wait_ms"):
             forward(asked._replace(body={**asked.body, "wait_ms": 0}))
             granted.add(asked.body["name"])
@@ -194,10 +194,10 @@ def test_the_clean_up_after_cancelled_waits_is_limited_too(proxy, client, name, 
         return forward(asked).whole()
 
     async def main():
-        busy = lockstead.AsyncClient(proxy.url, timeout=PATIENCE)
+        busy = lockstead.AsyncClient(proxy.url, timeout=TIMEOUT)
         tasks = [asyncio.create_task(busy.acquire(f"{name}/{number}", ttl=3600, wait=3600)) for number in range(count)]
         await asyncio.to_thread(eventually, lambda: len(granted) == count)
-        monkeypatch.setattr(cancel, "CLEAN_UP_MAX", PATIENCE)  # No cancel makes room for the next one.
+        monkeypatch.setattr(cancel, "CLEAN_UP_MAX", TIMEOUT)  # No cancel makes room for the next one.
         for task in tasks:
             task.cancel()
         await asyncio.wait(tasks)
@@ -240,5 +240,5 @@ def test_a_release_does_not_pause_for_an_overloaded_node(proxy, client, name, mo
     monkeypatch.setattr(loop, "ANSWER_MAX", 3600)
     overloaded = refusal(503, "overloaded", retry_after_ms=3_600_000)
     proxy.answer = lambda asked: overloaded if len(proxy.bodies("release")) == 1 else forward(asked).whole()
-    lockstead.Client(proxy.url, timeout=PATIENCE).release(name, client.acquire(name, ttl=3600))
+    lockstead.Client(proxy.url, timeout=TIMEOUT).release(name, client.acquire(name, ttl=3600))
     assert client.get(name) is None

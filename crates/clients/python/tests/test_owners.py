@@ -7,7 +7,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from support import PATIENCE, eventually, forward, output, program
+from support import TIMEOUT, eventually, forward, output, program
 
 import lockstead
 from lockstead._registry import registry
@@ -23,7 +23,7 @@ def hold_back(proxy, call):
         said = forward(asked)
         if asked.path.endswith(call) and not may_answer.is_set():
             is_decided.set()
-            may_answer.wait(PATIENCE)
+            may_answer.wait(TIMEOUT)
         return said.whole()
 
     proxy.answer = answer
@@ -49,8 +49,8 @@ def test_threads_of_one_owner_never_release_under_each_other(client, name):
 def test_a_cancelled_acquire_sends_the_release_that_was_left_to_it(proxy, client, name):
     async def main():
         first = await lockstead.AsyncClient().lock(name, **MINE)
-        second = asyncio.ensure_future(lockstead.AsyncClient(proxy.url, timeout=PATIENCE).lock(name, limit=1, **MINE))
-        assert await asyncio.to_thread(is_decided.wait, PATIENCE)
+        second = asyncio.ensure_future(lockstead.AsyncClient(proxy.url, timeout=TIMEOUT).lock(name, limit=1, **MINE))
+        assert await asyncio.to_thread(is_decided.wait, TIMEOUT)
         await first.release()
         assert client.get(name) is not None
         second.cancel()
@@ -66,8 +66,8 @@ def test_a_grant_whose_token_was_released_on_its_way_is_asked_for_again(proxy, c
     token = client.acquire_as(name, **MINE)
     is_decided, may_answer = hold_back(proxy, "acquire")
     with ThreadPoolExecutor() as pool:
-        taking = pool.submit(lockstead.Client(proxy.url, timeout=PATIENCE).lock, name, wait=PATIENCE, **MINE)
-        assert is_decided.wait(PATIENCE)
+        taking = pool.submit(lockstead.Client(proxy.url, timeout=TIMEOUT).lock, name, wait=TIMEOUT, **MINE)
+        assert is_decided.wait(TIMEOUT)
         client.release(name, token)
         may_answer.set()
         with taking.result() as lock:
@@ -75,11 +75,11 @@ def test_a_grant_whose_token_was_released_on_its_way_is_asked_for_again(proxy, c
 
 
 def test_the_wait_for_a_release_counts_towards_the_timeout(proxy, client, name):
-    lock = lockstead.Client(proxy.url, timeout=PATIENCE).lock(name, **MINE)
+    lock = lockstead.Client(proxy.url, timeout=TIMEOUT).lock(name, **MINE)
     is_decided, may_answer = hold_back(proxy, "release")
     with ThreadPoolExecutor() as pool:
         releasing = pool.submit(lock.release)
-        assert is_decided.wait(PATIENCE)
+        assert is_decided.wait(TIMEOUT)
         try:
             with pytest.raises(lockstead.Unavailable, match="release"):
                 lockstead.Client(timeout=0.2).acquire_as(name, "me")
@@ -95,7 +95,7 @@ def test_a_release_by_the_bare_token_loses_a_guard_without_an_owner(client, name
 
 
 def test_renewals_of_the_outer_guard_do_not_prolong_what_the_inner_one_has_kept(proxy, client, name):
-    with lockstead.Client(proxy.url, timeout=PATIENCE).lock(name, owner="me", ttl=12):
+    with lockstead.Client(proxy.url, timeout=TIMEOUT).lock(name, owner="me", ttl=12):
         client.lock(name, owner="me", ttl=12).keep(3600)
         before = len(proxy.bodies("renew"))
         eventually(lambda: proxy.bodies("renew")[before:])
@@ -170,7 +170,7 @@ def test_the_count_is_right_wherever_a_handler_raises(client, name, interrupted)
     with program(code, name) as process:
         assert process.stdout.readline() == "True\n"
         eventually(lambda: list(client.list(name)) == [])
-        process.communicate("\n", PATIENCE)
+        process.communicate("\n", TIMEOUT)
 
 
 def test_only_the_thread_or_task_that_holds_a_lock_is_warned(client, name, caplog):
@@ -208,7 +208,7 @@ def test_the_warning_is_shown_once_with_or_without_logging(name, setup):
 
 
 def test_a_nested_acquire_sends_no_labels(proxy, name):
-    client = lockstead.Client(proxy.url, timeout=PATIENCE)
+    client = lockstead.Client(proxy.url, timeout=TIMEOUT)
     with client.lock(name, **MINE):
         client.acquire_as(name, "me")
     client.acquire_as(name, "me")

@@ -7,7 +7,7 @@ import logging
 import time
 
 import pytest
-from support import PATIENCE, eventually, forward, response, running_threads
+from support import TIMEOUT, eventually, forward, response, running_threads
 
 import lockstead
 
@@ -22,7 +22,7 @@ def lasting(proxy, change=lambda asked, said: said.whole()):
         return change(asked, said)
 
     proxy.answer = answer
-    return lockstead.Client(proxy.url, timeout=PATIENCE)
+    return lockstead.Client(proxy.url, timeout=TIMEOUT)
 
 
 def test_many_locks_need_one_thread_and_it_ends_with_them(client, name):
@@ -55,7 +55,7 @@ def test_a_lock_says_why_it_was_lost(proxy, name, reason, caplog):
 
     caplog.set_level(logging.DEBUG, "lockstead")
     lock = lasting(proxy, change).lock(name, ttl=80)
-    assert lock.wait_until_lost(PATIENCE)
+    assert lock.wait_until_lost(TIMEOUT)
     assert lock.lost_reason == reason
     with pytest.raises(lockstead.NotHolder, match=r"no\?more" if reason == "not_holder" else "another cluster"):
         lock.release()
@@ -89,7 +89,7 @@ def test_a_dropped_guard_is_warned_of_and_still_renewed(proxy, client, name):
 
 def test_a_busy_event_loop_renews(proxy, name):
     async def main():
-        async with lockstead.AsyncClient(proxy.url, timeout=PATIENCE).lock(name, ttl=80) as lock:
+        async with lockstead.AsyncClient(proxy.url, timeout=TIMEOUT).lock(name, ttl=80) as lock:
             end = time.monotonic() + lock.valid_for
             # Only a renewal moves the end.
             while lock.held and time.monotonic() + lock.valid_for < end + 0.5:

@@ -5,7 +5,7 @@ import textwrap
 import threading
 
 import pytest
-from support import PATIENCE, eventually, output, running_threads
+from support import TIMEOUT, eventually, output, running_threads
 from test_greenlets import PATCHES, QUIET
 from test_renewals import lasting
 
@@ -91,7 +91,7 @@ def test_a_program_that_joins_all_threads_does_not_find_the_idle_one(client, nam
 
 @pytest.mark.usefixtures("long_linger")
 def test_a_lock_that_woke_nobody_is_renewed_after_its_client_is_dropped(name):
-    client = lockstead.Client(timeout=PATIENCE)
+    client = lockstead.Client(timeout=TIMEOUT)
     take(client, name, 2)
     with client.lock(name, ttl=8) as lock:
         del client
@@ -125,11 +125,11 @@ def test_a_lock_that_comes_while_the_thread_gives_up_is_renewed(proxy, name, mon
     def work_and_stall():
         work()
         is_giving_up.set()
-        is_taken.wait(PATIENCE)
+        is_taken.wait(TIMEOUT)
 
     monkeypatch.setattr(thread, "_work", work_and_stall)
     take(client, name, 1)
-    assert is_giving_up.wait(PATIENCE)
+    assert is_giving_up.wait(TIMEOUT)
     with client.lock(name, ttl=80) as lock:
         is_taken.set()
         eventually(lambda: lock.valid_for > 60)

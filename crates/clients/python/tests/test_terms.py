@@ -4,7 +4,7 @@ import json
 import pickle
 
 import pytest
-from support import PATIENCE, forward, refusal
+from support import TIMEOUT, forward, refusal
 
 import lockstead
 
@@ -36,7 +36,7 @@ def test_work_under_several_locks_keeps_them_all(client, name):
 def test_a_refused_keep_lasts_for_the_longest_ttl_or_else_for_its_own(proxy, name, fields, seconds):
     too_long = refusal(400, "invalid_ttl", allowed="an integer from 100 to 5000", **fields)
     proxy.answer = lambda asked: too_long if asked.body.get("ttl_ms", 0) > 90_000 else forward(asked).whole()
-    lock = lockstead.Client(proxy.url, timeout=PATIENCE).lock(name, ttl=60)
+    lock = lockstead.Client(proxy.url, timeout=TIMEOUT).lock(name, ttl=60)
     with pytest.raises(lockstead.Refused, match=f"kept for {seconds} s instead"):
         lock.keep(600)
 

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
-from support import PATIENCE, Proxy, eventually, response
+from support import TIMEOUT, Proxy, eventually, response
 
 import lockstead
 from lockstead import _events
@@ -143,13 +143,13 @@ def test_another_thread_can_end_the_loop(proxy, caplog):
         with lockstead.Client(proxy.url).watch("a") as watch:
             events = pool.submit(list, watch)
             eventually(lambda: proxy.asked)
-        assert events.result(PATIENCE) == []
+        assert events.result(TIMEOUT) == []
     assert not caplog.records
 
 
 def test_a_cancelled_wait_loses_no_event_and_another_task_can_end_the_loop(name):
     async def follow():
-        client = lockstead.AsyncClient(timeout=PATIENCE)
+        client = lockstead.AsyncClient(timeout=TIMEOUT)
         async with client.watch(name) as watch:
             assert (await watch.__anext__()).holds == []
             with pytest.raises(asyncio.TimeoutError):
