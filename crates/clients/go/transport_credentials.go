@@ -20,7 +20,6 @@ const keyFileBytesMax = 8192 + 64
 var (
 	keyAsPath     = regexp.MustCompile(`^[^\w./]*(lsk_[^./\\]{29,}|eyJ[^/\\]{29,})$`)
 	wellFormedKey = regexp.MustCompile(`^(lsk_|eyJ)[!-~]*$`)
-	indentation   = regexp.MustCompile(`(?m)^[ \t]+`)
 )
 
 // secret is a key. It is a function so that no dump of the client shows it.
@@ -105,27 +104,14 @@ func readKeyFile(path string) (string, error) {
 	return key, nil
 }
 
-// readCAFile returns all certificates in a PEM file. Package x509 skips in silence what it can't parse, so it gets them one
-// at a time.
 func readCAFile(path string) (*x509.CertPool, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	const label = "CERTIFICATE-----" // It ends the first and the last line of a certificate.
-	text := indentation.ReplaceAllString(withoutByteOrderMarks(content), "")
-	if !strings.Contains(text, label) || strings.Contains(text, "\x00") {
-		return nil, errors.New("a CA file must have certificates as PEM in UTF-8")
-	}
 	trusted := x509.NewCertPool()
-	for i, block := range strings.SplitAfter(text, "-----END "+label) {
-		labels := strings.Count(block, label)
-		if labels == 0 {
-			continue
-		}
-		if labels != 2 || !trusted.AppendCertsFromPEM([]byte(block)) {
-			return nil, fmt.Errorf("certificate %d is not valid X.509 as PEM in UTF-8: replace or remove it", i+1)
-		}
+	if !trusted.AppendCertsFromPEM([]byte(withoutByteOrderMarks(content))) {
+		return nil, errors.New("a CA file must have a certificate as PEM in UTF-8, with LF or CRLF")
 	}
 	return trusted, nil
 }

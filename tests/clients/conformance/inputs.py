@@ -2,6 +2,7 @@
 
 import secrets
 import socket
+import textwrap
 
 import pytest
 
@@ -120,6 +121,15 @@ def a_ca_that_was_saved_on_windows_is_trusted_alone_and_in_a_bundle(t):
     for number, text in enumerate([saved, other + saved, saved + other]):
         environment = trusting(t) | {"LOCKSTEAD_CA": str(t.file(f"ca-{number}.pem", text.encode()))}
         expect(t.client(t.secured.endpoints, **environment)("acquire", name=f"{t.lock()}/{number}"), token=TOKEN)
+
+
+@case
+@not_for("java", because="the JDK refuses such a file")
+def a_ca_that_is_commented_out_does_not_spoil_its_bundle(t):
+    pem = t.secured.certificates.ca.read_text()
+    file = t.file("ca.pem", (textwrap.indent(pem, "# ") + pem).encode())
+    environment = trusting(t) | {"LOCKSTEAD_CA": str(file)}
+    expect(t.client(t.secured.endpoints, **environment)("acquire", name=t.lock()), token=TOKEN)
 
 
 @case

@@ -107,7 +107,7 @@ func TestKeyFileInUTF16IsRefused(t *testing.T) {
 	}
 }
 
-func TestNoCAOfABundleIsSkipped(t *testing.T) {
+func TestCAFileIsPEMInUTF8(t *testing.T) {
 	node := secured(t)
 	content, err := os.ReadFile(os.Getenv("LOCKSTEAD_CA"))
 	if err != nil {
@@ -119,15 +119,10 @@ func TestNoCAOfABundleIsSkipped(t *testing.T) {
 		text      string
 		isTrusted bool
 	}{
-		"marks and CRLF":  {strings.ReplaceAll("\ufeff"+other+"\ufeff"+ours, "\n", "\r\n"), true},
-		"indented":        {other + "  " + strings.ReplaceAll(ours, "\n", "\n  "), true},
-		"joined":          {strings.TrimSpace(other) + ours, true},
-		"cut off":         {other + ours[:200], false},
-		"without its end": {ours[:200] + "\n" + other, false},
-		"commented out":   {other + "#" + ours, false},
-		"UTF-16":          {inUTF16(ours), false},
-		"half in UTF-16":  {other + inUTF16(ours), false},
-		"DER":             {string(der.Bytes), false},
+		"marks and CRLF": {strings.ReplaceAll("\ufeff"+other+"\ufeff"+ours, "\n", "\r\n"), true},
+		"commented out":  {"#" + strings.ReplaceAll(other, "\n", "\n#") + "\n" + ours, true},
+		"UTF-16":         {inUTF16(ours), false},
+		"DER":            {string(der.Bytes), false},
 	} {
 		file := write(t, filepath.Join(t.TempDir(), "ca.pem"), test.text)
 		client, err := lockstead.New(node, lockstead.CA(file), lockstead.Key("lsk_good"))

@@ -130,7 +130,7 @@ test("a key file in UTF-16 is refused", (t) => {
   }
 });
 
-test("a CA file is refused unless all of it can be read", (t) => {
+test("a CA file must be PEM in UTF-8", (t) => {
   const ca = scratchFile(t);
   const make = () => new Client("https://127.0.0.1:1", { ca });
   const isClear = ({ message }) =>
@@ -142,27 +142,9 @@ test("a CA file is refused unless all of it can be read", (t) => {
     utf16,
     utf16.subarray(2),
     new X509Certificate(pem).raw,
-    Buffer.concat([Buffer.from(`${pem}\n`), utf16]),
-    `${pem}\n${pem.slice(0, 200)}`,
-    `${pem}\n"${pem}"`,
   ]) {
     writeFileSync(ca, content);
     assert.throws(make, isClear);
-  }
-});
-
-test("both CAs of a bundle are trusted, however they are joined", (t) => {
-  const ca = scratchFile(t);
-  const both = tls.rootCertificates.slice(0, 2).map((pem) => pem.trim());
-  const { mock } = t.mock.method(tls, "createSecureContext");
-  for (const joint of ["", "\ufeff", "\r\n\r\n\ufeff", "\n  "]) {
-    writeFileSync(ca, `\ufeff${both.join(joint)}`);
-    new Client("https://127.0.0.1:1", { ca });
-    const [options] = mock.calls.at(-1).arguments;
-    assert.deepEqual(
-      options.ca.map((pem) => pem.trim()),
-      both,
-    );
   }
 });
 

@@ -138,39 +138,15 @@ function trusting(file) {
   // Nodes want P-256. Offering it first saves a round trip, which on a blocked
   // event loop would take the handshake beyond the 10 s that a node allows.
   const ecdhCurve = "P-256:X25519:P-384:P-521";
-  return tls.createSecureContext({ ca: readCertificates(file), ecdhCurve });
-}
-
-/**
- * Each certificate is parsed here, because TLS skips in silence what it can't read.
- *
- * @param {string | URL} file
- */
-function readCertificates(file) {
-  const text = new util.TextDecoder().decode(fs.readFileSync(file));
-  // trim() also removes the byte order marks that `cat` leaves in a bundle.
-  const lines = text
-    .split(/\n|(?<=-----)(?=\s*-----BEGIN)/)
-    .map((line) => line.trim());
-  const blocks = lines.join("\n").split(/^(?=[^#\n]*-----BEGIN)/m);
-  const certificates = blocks.filter((block) =>
-    /^[^#\n]*BEGIN.*CERTIFICATE-/.test(block),
-  );
-  const isText = !text.includes("\0");
-  if (isText && certificates.length > 0 && certificates.every(isCertificate))
-    return certificates;
-  throw new Error(
-    `the CA file ${file} must have whole certificates, as PEM in UTF-8`,
-  );
-}
-
-/** @param {string} pem */
-function isCertificate(pem) {
+  const ca = new util.TextDecoder().decode(fs.readFileSync(file)).trim();
   try {
-    return Boolean(new crypto.X509Certificate(pem));
-  } catch {
-    return false;
+    // TLS itself would take a file without a certificate in silence.
+    new crypto.X509Certificate(ca);
+  } catch (cause) {
+    const form = "PEM in UTF-8, with LF or CRLF";
+    throw new Error(`the CA file ${file} must be ${form}`, { cause });
   }
+  return tls.createSecureContext({ ca, ecdhCurve });
 }
 
 exports.Key = Key;

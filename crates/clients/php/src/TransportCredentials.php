@@ -59,10 +59,8 @@ final class TransportCredentials
             throw new InvalidArgumentException("The certificates to trust can't be read from $ca");
         }
         // A pipe can be read only once.
-        if (is_file($ca) && !self::isPem((string) file_get_contents($ca))) {
-            throw new InvalidArgumentException(
-                "The certificates to trust in $ca must be PEM in UTF-8, with nothing else on each -----BEGIN line",
-            );
+        if (is_file($ca) && preg_match('/CERTIFICATE-----\s*\n/', (string) file_get_contents($ca)) !== 1) {
+            throw new InvalidArgumentException("The certificates in $ca must be PEM in UTF-8, with LF or CRLF");
         }
     }
 
@@ -86,16 +84,5 @@ final class TransportCredentials
         }
         $headers = array_map(static fn (TransportKey $key): string => $key->header(), $refused);
         return in_array($this->current?->header(), $headers, true) ? null : $this->current;
-    }
-
-    /** Whether the text has a certificate, and none that OpenSSL would skip in silence. */
-    private static function isPem(string $text): bool
-    {
-        // OpenSSL drops a byte order mark only at the start of the file, and right after a certificate.
-        $text = (string) preg_replace('/(\A|-----\h*\r?\n)\xEF\xBB\xBF/', '$1', $text);
-        $meant = (int) preg_match_all('/^[^#\n]*BEGIN [\w ]*CERTIFICATE-/m', $text);
-        $readable = (int) preg_match_all('/^-----BEGIN [\w ]*CERTIFICATE-----\h*\r?$/m', $text);
-        // UTF-16 and DER have zero bytes.
-        return $meant > 0 && $readable === $meant && !str_contains($text, "\0");
     }
 }

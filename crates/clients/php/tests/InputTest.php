@@ -103,9 +103,6 @@ final class InputTest extends TestCase
             'CA in UTF-16 without a mark' => ['ca', $utf16($pem), 'PEM in UTF-8'],
             'CA in DER' => ['ca', "\x30\x82\x01\x00", 'PEM in UTF-8'],
             'empty CA' => ['ca', '', 'PEM in UTF-8'],
-            'second CA in UTF-16' => ['ca', $pem . $utf16($pem), 'PEM in UTF-8'],
-            'second CA indented' => ['ca', "$pem  $pem", 'BEGIN line'],
-            'second CA after a blank line and a mark' => ['ca', "$pem\n\u{FEFF}$pem", 'BEGIN line'],
             'key in UTF-16' => ['keyFile', "\xFF\xFE" . $utf16('lsk_secret'), 'UTF-8'],
             'key in UTF-16 without a mark' => ['keyFile', $utf16('lsk_secret'), 'UTF-8'],
         ];

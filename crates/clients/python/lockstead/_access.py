@@ -15,8 +15,6 @@ Path = str | os.PathLike[str]
 
 # A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
 KEY_FILE_BYTES_MAX = 8192 + 64
-# OpenSSL skips a certificate in silence if it doesn't begin at the start of a line.
-INDENTED = re.compile(r"^[ \t\ufeff]+-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.MULTILINE | re.DOTALL)
 
 
 class Access:
@@ -45,11 +43,9 @@ class Access:
 
         self.key = _read(self._file) if self._file else _checked(self.key, "the key")
         try:
-            self.tls = _trusting(ca)
+            self.tls = ssl.create_default_context(cafile=ca or None)
         except ssl.SSLError as error:  # Its text doesn't show a `filename`.
-            error.strerror = (
-                f"the certificates to trust can't be read from {ca}, which must be PEM in UTF-8: {error.strerror}"
-            )
+            error.strerror = f"the certificates in {ca} must be PEM in UTF-8, with LF or CRLF: {error.strerror}"
             raise
         except OSError as error:
             error.filename = ca  # Else nobody knows which file is missing.
@@ -67,19 +63,6 @@ class Access:
                 self.key = key
                 return True
         return False
-
-
-def _trusting(ca: str) -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=ca or None)
-    if os.path.isfile(ca):  # A pipe can be read only once.
-        with open(ca, encoding="utf-8-sig", errors="replace") as file:
-            text = file.read()
-        if "\0" in text:  # OpenSSL has skipped that part of the bundle.
-            raise ssl.SSLError(ssl.SSL_ERROR_SSL, "a part of it is no text")
-        for certificate in INDENTED.findall(text):
-            lines = certificate.encode("ascii", errors="ignore").decode().splitlines()
-            context.load_verify_locations(cadata="\n".join(map(str.strip, lines)))
-    return context
 
 
 def _read(file: str) -> str:

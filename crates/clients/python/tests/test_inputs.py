@@ -7,7 +7,6 @@ import math
 import pickle
 import ssl
 import subprocess
-import textwrap
 from datetime import timedelta
 from decimal import Decimal
 from pathlib import Path
@@ -101,28 +100,13 @@ def test_a_key_file_must_be_utf8(tmp_path, encoding, length):
     assert "secret" not in str(refused.value)
 
 
-@pytest.fixture(scope="module")
-def two_cas():
-    command = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout /dev/null -subj"
-    return [subprocess.check_output([*command.split(), f"/CN={name}"], text=True, timeout=TIMEOUT) for name in "ab"]
-
-
-@pytest.mark.parametrize(("between", "indent"), [("\ufeff", ""), ("\n\ufeff", ""), (" ", ""), ("", "  ")])
-def test_no_ca_of_a_bundle_is_skipped(tmp_path, two_cas, between, indent):
-    first, second = two_cas
-    bundle = f"\ufeff{first}{between}{textwrap.indent(second, indent)}"
-    (tmp_path / "ca.pem").write_text(bundle, encoding="utf-8", newline="\r\n")
-    client = lockstead.Client("https://127.0.0.1:1", ca=tmp_path / "ca.pem")
-    assert client._calls.cluster.access.tls.cert_store_stats()["x509"] == 2
-
-
-def test_a_ca_file_must_be_pem_in_utf8(tmp_path, two_cas):
-    first, second = two_cas
-    for other in second.encode("utf-16"), second.encode("utf-16-le"), ssl.PEM_cert_to_DER_cert(second):
-        for content in other, first.encode() + other:
-            (tmp_path / "ca.pem").write_bytes(content)
-            with pytest.raises(ssl.SSLError, match=r"ca\.pem, which must be PEM in UTF-8"):
-                lockstead.Client("https://127.0.0.1:1", ca=tmp_path / "ca.pem")
+def test_a_ca_file_must_be_pem_in_utf8(tmp_path):
+    command = "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout /dev/null -subj /CN=a"
+    pem = subprocess.check_output(command.split(), text=True, timeout=TIMEOUT)
+    for content in pem.encode("utf-16"), pem.encode("utf-16-le"), ssl.PEM_cert_to_DER_cert(pem):
+        (tmp_path / "ca.pem").write_bytes(content)
+        with pytest.raises(ssl.SSLError, match=r"ca\.pem must be PEM in UTF-8"):
+            lockstead.Client("https://127.0.0.1:1", ca=tmp_path / "ca.pem")
 
 
 def test_the_longest_jwt_fits_a_key_file_but_is_no_path(tmp_path):

@@ -77,40 +77,4 @@ class InputTest < TestCase
       end
     end
   end
-
-  def test_each_ca_of_a_bundle_is_trusted_also_after_a_byte_order_mark
-    cas = %w[a b].map { new_ca(_1) }
-    ["\uFEFF", "\n\uFEFF", "# b\r\n\uFEFF"].each do |between|
-      store = store_for(cas.join(between))
-      cas.each { |ca| assert store.verify(ca), between.dump }
-    end
-  end
-
-  def test_a_bundle_with_a_ca_that_would_be_skipped_is_refused
-    first, second = %w[a b].map { new_ca(_1).to_pem }
-    ["  #{second}", second.encode('UTF-16').b].each do |rest|
-      error = assert_raises(OpenSSL::X509::StoreError) { store_for(first + rest) }
-      assert_match(/bundle\.pem.*PEM in UTF-8/, error.message)
-    end
-  end
-
-  private
-
-  def new_ca(name)
-    key = OpenSSL::PKey::EC.generate('prime256v1')
-    ca = OpenSSL::X509::Certificate.new
-    ca.subject = ca.issuer = OpenSSL::X509::Name.new([['CN', name]])
-    ca.public_key = key
-    ca.not_before = Time.now - 60
-    ca.not_after = Time.now + 3600
-    ca.sign(key, 'SHA256')
-  end
-
-  def store_for(bundle)
-    Dir.mktmpdir do |folder|
-      File.binwrite("#{folder}/bundle.pem", bundle)
-      client = Lockstead::Client.new(HTTPS, ca: "#{folder}/bundle.pem")
-      client.instance_variable_get(:@cluster).credentials.cert_store
-    end
-  end
 end

@@ -11,10 +11,6 @@ module Lockstead
     # The path may be wrong and lead to a disk, so only this much is read.
     # A JWT has up to 8,192 bytes. The rest is for a BOM, quotes and a line end.
     KEY_BYTES_MAX = 8192 + 64
-    # A certificate after a BOM, as +cat+ leaves it in a bundle. OpenSSL skips it after a blank line or a comment.
-    MARKED_CERTIFICATE = /^\uFEFF+(-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----)/m
-    # OpenSSL also skips a block that is indented or quoted. That is right only for one that is commented out.
-    MISPLACED_BEGIN = /^\uFEFF*[^#\n\uFEFF].*-----BEGIN /
 
     attr_reader :cert_store
 
@@ -99,20 +95,9 @@ module Lockstead
       return unless file
       raise ArgumentError, "the certificates to trust can't be read from #{file}" unless File.readable?(file)
 
-      store = OpenSSL::X509::Store.new.add_file(file)
-      # A pipe can be read only once.
-      add_skipped(store, decode(File.binread(file))) if File.file?(file)
-      store
-    rescue OpenSSL::OpenSSLError => e
-      raise e.class, "the certificates to trust can't be read from #{file}, which must be PEM in UTF-8: #{e.message}"
-    end
-
-    # Adds the certificates that OpenSSL has skipped in silence, or raises if they are malformed.
-    def add_skipped(store, text)
-      raise OpenSSL::X509::StoreError, 'it contains NUL bytes' if text.include?("\0")
-      raise OpenSSL::X509::StoreError, 'a BEGIN is not at the start of its line' if text.match?(MISPLACED_BEGIN)
-
-      text.scan(MARKED_CERTIFICATE) { |(pem)| store.add_cert(OpenSSL::X509::Certificate.new(pem)) }
+      OpenSSL::X509::Store.new.add_file(file)
+    rescue OpenSSL::X509::StoreError => e
+      raise e.class, "the certificates to trust in #{file} must be PEM in UTF-8, with LF or CRLF: #{e.message}"
     end
   end
   private_constant :Credentials

@@ -120,12 +120,11 @@ final class TransportCredentials {
     }
     String text = decode(bytes);
     List<String> lines = text.lines().map(String::strip).toList();
-    long blocks = lines.stream().filter(line -> line.contains("-----BEGIN")).count();
     try {
       var pem = new ByteArrayInputStream(String.join("\n", lines).getBytes(UTF_8));
       var certificates = CertificateFactory.getInstance("X.509").generateCertificates(pem);
-      // The JDK silently skips a block that is cut off, and any in UTF-16, which has zero bytes.
-      if (blocks == 0 || certificates.size() < blocks || text.contains("\0")) {
+      // The JDK silently skips a block in UTF-16 or DER, which have zero bytes.
+      if (certificates.isEmpty() || text.contains("\0")) {
         throw new IOException(NOT_PEM);
       }
       return certificates;

@@ -1,6 +1,5 @@
 package lockstead;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -46,11 +45,6 @@ class TransportCredentialsTest {
   @Test
   void derIsRefused() throws Exception {
     assertRefusedAloneAndInABundle(der);
-  }
-
-  @Test
-  void aCaThatIsCutOffIsRefused() throws Exception {
-    assertRefusedAloneAndInABundle(pem.substring(0, 200).getBytes(UTF_8));
   }
 
   private void assertRefusedAloneAndInABundle(byte[] ca) throws Exception {
