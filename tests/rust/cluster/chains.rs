@@ -135,6 +135,17 @@ fn a_wildcard_is_renewed_from_files_that_windows_saved() {
 }
 
 #[test]
+fn the_check_and_the_node_refuse_a_bundle_whose_second_ca_is_in_quotes() {
+    let (home, root, other) =
+        (TempDir::new().unwrap(), Signed::ca("root", None, 9999), Signed::ca("other", None, 9999));
+    write(home.path(), &[&root], &[&Signed::node(&root)]);
+    fs::write(home.path().join("ca.crt"), format!("{}{:?}", root.pem, other.pem)).unwrap();
+    assert!(Tls::open(home.path()).unwrap_err().why.contains("remove quotes"));
+    let (is_fine, said) = run(home.path(), "serve --check --bootstrap --data-dir data --tls-dir .");
+    assert!(!is_fine && said.contains("ca.crt") && said.contains("remove quotes"), "{said}");
+}
+
+#[test]
 fn a_node_serves_clients_of_all_kinds_and_is_ready_only_while_its_ca_is_valid() {
     let (mut cluster, certs, _home) = start(1);
     let (dir, address) = (certs.dir(), cluster.node(1).api_address);

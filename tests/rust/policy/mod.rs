@@ -96,7 +96,7 @@ fn dependencies_between_the_crates_point_inwards() {
 }
 
 #[test]
-fn the_pure_crate_is_built_on_three_crates_only() {
+fn the_pure_crate_is_built_only_on_the_listed_crates() {
     let metadata = metadata();
     let core = dependencies(member(&metadata, "lockstead-core"), |kind| kind != DependencyKind::Development);
     assert_eq!(core, BTreeSet::from(CORE_DEPENDENCIES));
