@@ -6,9 +6,9 @@ package lockstead
 // the batch may wait for a while. Otherwise the batch is overdue after its hedge delay: the node may be down, or a proxy
 // may drop batches. Its sender then renews the locks in another way, but leaves the request open for a late answer.
 //
-// Each node has a record of how its batches went. The node gets no more batches while one is overdue, and for batchPause
-// after one has failed or was lost. Any answered batch ends the first case. One that was sent after the failure
-// ends the second.
+// Each node has a record of how its batches went. It gets no batches in two states:
+//   - It is silent while a batch is overdue, until it answers any batch.
+//   - It is paused for batchPause after a batch has failed or was lost, until it answers a batch that was sent later.
 
 import (
 	"context"
@@ -50,7 +50,8 @@ func (n *node) takesRenewalBatches() bool {
 	return !isSilent && !isPaused
 }
 
-// hasOvertaken says whether the node has answered a batch of renewals that was sent well after this moment.
+// hasOvertaken says whether a later batch has overtaken the one that was sent at this moment. Batches that were sent
+// close together may be answered in any order, so it must be half a hedge delay later.
 func (n *node) hasOvertaken(sent, hedgeDelay time.Duration) bool {
 	return n.history().renewals.provenAt > sent+hedgeDelay/2
 }
@@ -81,7 +82,8 @@ func (c *Client) sendRenewals(ctx context.Context, b *batch, hedgeDelay time.Dur
 
 	whole := c.sendBatch(ctx, b)
 	isAnswered := whole.err == nil
-	wasGivenUp := !isAnswered && ctx.Err() != nil // This comes before endOpen, after which onOverdue may end ctx.
+	// Read ctx before endOpen. That wakes onOverdue, which may cancel ctx although the request has failed by itself.
+	wasGivenUp := !isAnswered && ctx.Err() != nil
 	endOpen()
 	if isAnswered {
 		b.node.note(func(h *health) { h.renewals.noteAnswer(sent) })
@@ -93,6 +95,7 @@ func (c *Client) sendRenewals(ctx context.Context, b *batch, hedgeDelay time.Dur
 	if wasOverdue := overdueAt != 0; wasOverdue {
 		b.node.note(func(h *health) {
 			h.renewals.overdue--
+			// sendBatch records a batch that has failed. This is one that the sender closed without any news of it.
 			mayHaveArrived := whole.isConnected.Load()
 			isLost := wasGivenUp && mayHaveArrived && !h.renewals.hasAnsweredSince(overdueAt)
 			if isLost {

@@ -93,7 +93,8 @@ def imports_of_node(client):
 
 def imports_of_ruby(client):
     """One file loads all others, so this looks at the classes that the code names outside comments and strings."""
-    code = {name: re.sub(r"^\s*#.*|'[^'\n]*'", "", path.read_text(), flags=re.M) for name, path in client.files.items()}
+    comment_or_string = re.compile(r"^\s*#.*|'[^'\n]*'", re.MULTILINE)
+    code = {name: comment_or_string.sub("", path.read_text()) for name, path in client.files.items()}
     definition = re.compile(r"^  (?:(?:class|module) (\w+)|(\w+) = )", re.MULTILINE)
     homes = {"".join(groups): name for name, text in code.items() for groups in definition.findall(text)}
     for name, text in code.items():

@@ -1,6 +1,7 @@
 //! Renewers: one task renews many guards, so a guard needs neither a task nor a timer.
 //!
-//! Each renewal goes through the retry loop. If it still fails, [`Scheduler::add`] plans the next one after a pause.
+//! Each renewal goes through the retry loop. If it still fails, [`Hold::note_renewal`] chooses a pause, and
+//! [`Scheduler::add`] below plans the next try after that pause.
 //!
 //! A client has a renewer for each runtime, so that one that is blocked or gone does not hold up the guards of another.
 //! It also has one for each size of TTL, so that a short lock never queues behind a backlog of long ones.

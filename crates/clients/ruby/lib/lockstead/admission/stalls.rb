@@ -55,9 +55,10 @@ module Lockstead
     def sample_again? = @needed.call && !Background.exiting?
 
     # A forked child has its parent's last sample, but not the thread that would take the next one.
-    def successor_expected?(sample) = sample.next_due && sample.pid == Process.pid && sampling?
+    def next_sample_expected?(sample) = sample.next_due && sample.pid == Process.pid && sampling?
 
-    # An outage would fail the caller anyway, so only its longest stall counts. A node may have answered in that one.
+    # Like +blocked+, but of the stalls in an outage it has only the longest. Without an answer, a queued caller would
+    # time out in a program that runs, too. Only one stall may have hidden an answer. All count again once one comes.
     def excusable
       before_outage = @blocked_before_outage # Another thread may end the outage meanwhile.
       return blocked unless before_outage
@@ -67,7 +68,7 @@ module Lockstead
     end
 
     def stall_since(sample)
-      return 0 unless successor_expected?(sample)
+      return 0 unless next_sample_expected?(sample)
 
       lateness = Lockstead.now - sample.next_due
       lateness > TICK ? lateness : 0
@@ -78,6 +79,7 @@ module Lockstead
       @mutex.synchronize do
         next_due = Lockstead.now + TICK if sample_again?
         @longest_stall_in_outage = [@longest_stall_in_outage, stall_since(@sample)].max
+        # A new sample ends the stall, so the line above must measure it first.
         @sample = Sample.new(blocked, next_due, Process.pid)
         @thread = nil unless next_due
         !next_due.nil?
