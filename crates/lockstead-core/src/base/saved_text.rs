@@ -5,6 +5,7 @@
 
 use std::io::{self, Read};
 
+const BEGIN: &str = "-----BEGIN ";
 /// The limit for a file of certificates. A bundle of all public CAs has less than 1 MiB.
 const PEM_BYTES_MAX: u64 = 16 << 20;
 
@@ -38,22 +39,31 @@ pub fn unquoted(text: &str) -> &str {
 /// # Errors
 /// What to do about a file that the parser would read only in part, or not at all.
 pub fn pem(bytes: &[u8]) -> Result<String, &'static str> {
-    // `cat` leaves byte order marks in the middle of a bundle, and joins files that lack the last line break.
-    let text = decode(bytes).replace('\u{FEFF}', "").replace("----------BEGIN ", "-----\n-----BEGIN ");
-    if text.contains('\0') {
+    // `cat` leaves byte order marks in the middle of a bundle.
+    let text = decode(bytes).replace('\u{FEFF}', "");
+    if text.trim_end_matches('\0').contains('\0') {
         return Err("it must be PEM in UTF-8: save it as UTF-8, or convert DER and PKCS #12 with `openssl`");
     }
-    let lines: Vec<&str> = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty()).collect();
+    let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
+    let lines: Vec<&str> = lines.flat_map(split_joined).collect();
     if lines.iter().any(|line| hides_a_block(line)) {
         return Err("each -----BEGIN must have a line of its own: remove quotes, and use real line breaks");
     }
     Ok(lines.join("\n") + "\n")
 }
 
+/// `cat` joins an `END` and a `BEGIN` if a file lacks its last line break. A comment stays whole.
+fn split_joined(line: &str) -> Vec<&str> {
+    match line.split_once(BEGIN) {
+        Some((end, _)) if end.starts_with("-----END ") && !end.contains('#') => vec![end.trim(), &line[end.len()..]],
+        _ => vec![line],
+    }
+}
+
+/// Whether a line begins a block in a form that the parser doesn't know. Other text may mention a `BEGIN`.
 fn hides_a_block(line: &str) -> bool {
-    let Some((before, after)) = line.split_once("-----BEGIN ") else { return false };
-    let is_alone = before.is_empty() && after.split_once("-----").is_some_and(|(_, rest)| rest.is_empty());
-    !is_alone && !before.contains('#')
+    let after_label = line.strip_prefix(BEGIN).and_then(|rest| rest.split_once("-----")).map(|(_, after)| after);
+    unquoted(line).starts_with(BEGIN) && after_label != Some("")
 }
 
 #[cfg(test)]
@@ -82,10 +92,17 @@ mod tests {
 
     #[test]
     fn a_block_that_is_commented_out_stays_so() {
-        for text in [format!("# {BLOCK}"), format!("{}# {BLOCK}", BLOCK.trim())] {
+        let joined = BLOCK.trim().repeat(2).replace("-----END", "# -----END");
+        for text in [format!("# {BLOCK}"), format!("; {BLOCK}"), format!("{}# {BLOCK}", BLOCK.trim()), joined] {
             let blocks = |text: &str| text.lines().filter(|line| line.starts_with("-----BEGIN")).count();
             assert_eq!(blocks(&pem(text.as_bytes()).unwrap()), blocks(&text), "{text}");
         }
+    }
+
+    #[test]
+    fn text_around_a_block_stays() {
+        let text = format!("Each block has a -----BEGIN line.\n{BLOCK}\0");
+        assert_eq!(pem(text.as_bytes()).unwrap(), text + "\n");
     }
 
     #[test]
@@ -95,12 +112,10 @@ mod tests {
                 assert!(pem(&bytes).unwrap_err().contains(cause), "{}", bytes.escape_ascii());
             }
         };
-        for text in
-            [format!("\"{BLOCK}\"\n"), format!("ca: {BLOCK}"), BLOCK.replace('\n', " "), BLOCK.replace('\n', "\\n")]
-        {
+        for text in [format!("\"{BLOCK}\"\n"), BLOCK.replace('\n', " "), BLOCK.replace('\n', "\\n")] {
             check(text.as_bytes(), "a line of its own");
         }
         check(&utf16(BLOCK, u16::to_le_bytes), "UTF-8");
-        check(&[0x30, 0x82, 1, 0], "DER");
+        check(&[0x30, 0x82, 1, 0, 2], "DER");
     }
 }
