@@ -30,7 +30,7 @@ def test_a_child_never_gets_the_grant_of_its_parent_wherever_a_handler_forks(nam
             is_under_way = is_under_way or file == "loop.py"
             if is_under_way and event == "return" and file in files and fork():
                 sys.setprofile(None)
-        files = "call.py", "state.py", "requests.py", "warnings.py", "exchange.py", "http.py"
+        files = "call.py", "state.py", "requests.py", "responses.py", "warnings.py", "exchange.py", "http.py"
         is_under_way = False
         client.get(name)
         try:
