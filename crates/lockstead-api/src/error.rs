@@ -68,11 +68,11 @@ macro_rules! error_codes {
 error_codes! {
     /// The body is not one JSON object, or names a field twice.
     InvalidJson = "invalid_json", 400;
-    /// A field is unknown or invalid. `field` names it. `allowed` gives the valid values, and `min` and `max` a range.
+    /// A field is unknown or invalid. `field` names it, and `allowed` its values. A fixed range has `min` and `max`.
     InvalidField = "invalid_field", 400;
     /// `name` is missing, not a string, empty or too long.
     InvalidName = "invalid_name", 400;
-    /// `ttl_ms` is not an integer, or out of range. `max` is the longest TTL.
+    /// `ttl_ms` is not an integer, or is outside the range from `min` to `max`.
     InvalidTtl = "invalid_ttl", 400;
     /// `wait_ms` is not an integer, or out of range.
     InvalidWait = "invalid_wait", 400;
