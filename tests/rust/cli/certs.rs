@@ -56,7 +56,7 @@ fn no_error_repeats_a_secret_that_is_damaged_or_given_in_place_of_its_file() {
     for (option, why) in [
         (format!("--cert={pem}"), "not its content"),
         ("--key-file=lsk_hidden".to_owned(), "not its content"),
-        (format!("--cert={}", file.display()), "it is damaged or incomplete"),
+        (format!("--cert={}", file.display()), "use real line breaks"),
     ] {
         let ran = run(&[], &["status", "--endpoints", "https://localhost:1", &option]).must_exit(2);
         assert!(ran.stderr.trim_end().ends_with(why) && !ran.stderr.contains("hidden"), "{ran:?}");

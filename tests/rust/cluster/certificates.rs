@@ -52,7 +52,10 @@ fn wrong_files_are_named_and_stop_a_start_but_no_node_that_runs() {
         (right[..right.len() - 100].to_owned(), "it is damaged or incomplete"),
         (key.to_owned(), "there is no certificate in it"),
         // The parser's own error might quote the key.
-        (format!("{}\n{certificate}", read(&certs, "ca.key").replace('\n', "?")), "it is damaged or incomplete"),
+        (
+            format!("{}\n{certificate}", read(&certs, "ca.key").replace('\n', "?")),
+            "each -----BEGIN must have a line of its own: remove quotes, and use real line breaks",
+        ),
         (certificate.to_owned(), "its private key is missing, damaged or encrypted"),
         (read(&certs, "ca.key") + certificate, "the private key belongs to another certificate"),
         (
