@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -29,7 +30,8 @@ RUNS = [
     "maintain.sh locked",
     "start.sh locked",
     "build.sh locked",
-    "terraform locked",
+    "reboot",
+    "health-check.sh",
     "scheduler locked",
     "encode.sh locked",
     "encode.sh locked",
@@ -55,7 +57,6 @@ class Shell:
             "PATH": f"{folder}:{os.environ['PATH']}",
             "LOCKSTEAD_ENDPOINTS": endpoints,
             "USER": "ann",
-            "CI_JOB_URL": "https://ci.example/7",
             "CI_PIPELINE_ID": "1042",
             "GIT_CONFIG_GLOBAL": os.devnull,
         }
@@ -266,6 +267,29 @@ def test_the_worktrees_of_a_repository_build_in_turn(shell: Shell) -> None:
     assert [build.wait(PATIENCE) for build in builds] == [0, 0, 0]
     assert shell.recorded() == ["main begins", "ends", "second begins", "ends", "third begins", "ends"]
     assert builds[0].communicate(timeout=PATIENCE)[1] == ""
+
+
+def test_two_hosts_of_a_fleet_reboot_at_a_time(shell: Shell, cluster: Cluster) -> None:
+    shell.write_program("hostname", 'echo "$HOST"')
+    shell.write_program("reboot", 'echo "$HOST" >>runs')
+    assert shell.run("command -v reboot") == f"{shell.folder}/reboot\n", "the real one must not run"
+
+    def reboot(host: str) -> int:
+        return shell.start(f"sh -c {shlex.quote(subcommand('acquire reboot/'))}", HOST=host).wait(PATIENCE)
+
+    def boot(host: str) -> None:
+        shell.run(f"export HOST={host}; {command_with('health-check.sh')}")
+
+    assert [reboot(host) for host in ("web-1", "web-2", "web-3")] == [0, 0, 75]
+    places = cluster.get("reboot/web")["fences"]
+    # A repeat takes no second place, and an ordinary boot frees none.
+    assert reboot("web-1") == 0
+    boot("web-3")
+    assert cluster.get("reboot/web")["fences"] == places
+
+    boot("web-1")
+    assert [reboot(host) for host in ("web-3", "web-4")] == [0, 75]
+    assert [run for run in shell.recorded() if run.startswith("web-")] == ["web-1", "web-2", "web-1", "web-3"]
 
 
 def test_a_follower_learns_of_each_leader(shell: Shell) -> None:
