@@ -1,6 +1,6 @@
 """The manual's crontabs, as Debian's cron runs them, and its unit for a job.
 
-The cluster has TLS, as after `setup`, except for the README's crontab.
+The cluster has TLS, as after `setup`.
 """
 
 import re
@@ -50,11 +50,11 @@ class Host:
         self.cluster = cluster
         self.folder = folder
         (folder / "lockstead").symlink_to(program)
-        if cluster.certificates:
-            (folder / "ca.pem").symlink_to(cluster.certificates.ca)
-            for name, scope in KEYS.items():
-                (folder / f"{name}.key").touch(0o600)
-                (folder / f"{name}.key").write_text(cluster.certificates.new_key(cluster.endpoints, name, scope))
+        assert cluster.certificates
+        (folder / "ca.pem").symlink_to(cluster.certificates.ca)
+        for name, scope in KEYS.items():
+            (folder / f"{name}.key").touch(0o600)
+            (folder / f"{name}.key").write_text(cluster.certificates.new_key(cluster.endpoints, name, scope))
         self.write_program("shell", SHELL.format(folder=folder))
         self.write_program("backup.sh", f"#!/bin/sh\necho ran >>{folder}/runs\n")
 
@@ -91,12 +91,6 @@ def host(program: Path, tmp_path: Path) -> Iterator[Host]:
 
 
 @pytest.fixture
-def host_without_tls(program: Path, tmp_path: Path) -> Iterator[Host]:
-    with Cluster(1, program, tmp_path / "cluster") as cluster:
-        yield Host(program, cluster, tmp_path)
-
-
-@pytest.fixture
 def heartbeat() -> Iterator[tuple[str, list[str]]]:
     """The address of a heartbeat service, and the paths that were called."""
     calls = []
@@ -119,20 +113,18 @@ def test_the_crontab_runs_the_job_once(host: Host) -> None:
     assert (host.folder / "runs").read_text() == "ran\n"
 
 
-def test_the_second_host_prints_what_the_readme_shows(host_without_tls: Host) -> None:
-    second = host_without_tls
-    run_beside_a_first_host(second, first_exit_code=0)
-    assert not (second.folder / "runs").exists()
-    readme = "\n".join(second.lines("README.md", "text"))
+def test_the_second_host_prints_what_the_readme_shows(host: Host) -> None:
+    run_beside_a_first_host(host, first_exit_code=0)
+    assert not (host.folder / "runs").exists()
+    readme = "\n".join(host.lines("README.md", "text"))
     shown = readme[readme.index("lockstead: ") :]
     # After a second of waiting, it also says who holds the lock.
-    assert without_varying_parts((second.folder / "stderr").read_text()).endswith(without_varying_parts(shown))
+    assert without_varying_parts((host.folder / "stderr").read_text()).endswith(without_varying_parts(shown))
 
 
-def test_with_the_readmes_crontab_the_second_host_takes_over_a_failed_run(host_without_tls: Host) -> None:
-    second = host_without_tls
-    run_beside_a_first_host(second, first_exit_code=1)
-    assert (second.folder / "runs").read_text() == "ran\n"
+def test_with_the_readmes_crontab_the_second_host_takes_over_a_failed_run(host: Host) -> None:
+    run_beside_a_first_host(host, first_exit_code=1)
+    assert (host.folder / "runs").read_text() == "ran\n"
 
 
 def run_beside_a_first_host(second: Host, first_exit_code: int) -> None:
