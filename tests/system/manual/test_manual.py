@@ -42,6 +42,15 @@ def test_each_runbook_that_a_message_names_exists() -> None:
     assert named <= headings
 
 
+def test_each_test_that_the_architecture_names_exists() -> None:
+    tree = under_test().tree
+    named = re.findall(r"^\| \d \| `(\w+)` \|$", (tree / "docs/architecture.md").read_text(), re.MULTILINE)
+    sources = [*tree.glob("crates/lockstead-*/src/**/*.rs"), *tree.glob("tests/rust/**/*.rs")]
+    code = "".join(source.read_text() for source in sources)
+    assert named
+    assert [name for name in named if f"fn {name}()" not in code] == []
+
+
 @pytest.mark.needs(*BROWSER)
 @pytest.mark.parametrize("width_px", [1280, 375], ids=["desktop", "phone"])
 def test_search_works_without_a_network(site: Path, width_px: int) -> None:
