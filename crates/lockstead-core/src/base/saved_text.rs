@@ -41,7 +41,7 @@ pub fn unquoted(text: &str) -> &str {
 pub fn pem(bytes: &[u8]) -> Result<String, &'static str> {
     // `cat` leaves byte order marks in the middle of a bundle.
     let text = decode(bytes).replace('\u{FEFF}', "");
-    if text.trim_end_matches('\0').contains('\0') {
+    if text.trim_end_matches(['\0', '\r', '\n']).contains('\0') {
         return Err("it must be PEM in UTF-8: save it as UTF-8, or convert DER and PKCS #12 with `openssl`");
     }
     let lines = text.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());
@@ -54,8 +54,9 @@ pub fn pem(bytes: &[u8]) -> Result<String, &'static str> {
 
 /// `cat` joins an `END` and a `BEGIN` if a file lacks its last line break. A comment stays whole.
 fn split_joined(line: &str) -> Vec<&str> {
+    let is_only_an_end = |text: &str| text.starts_with("-----END ") && text.trim_end().ends_with("-----");
     match line.split_once(BEGIN) {
-        Some((end, _)) if end.starts_with("-----END ") && !end.contains('#') => vec![end.trim(), &line[end.len()..]],
+        Some((end, _)) if is_only_an_end(end) => vec![end.trim_end(), &line[end.len()..]],
         _ => vec![line],
     }
 }
@@ -93,7 +94,8 @@ mod tests {
     #[test]
     fn a_block_that_is_commented_out_stays_so() {
         let joined = BLOCK.trim().repeat(2).replace("-----END", "# -----END");
-        for text in [format!("# {BLOCK}"), format!("; {BLOCK}"), format!("{}# {BLOCK}", BLOCK.trim()), joined] {
+        let comments = ["#", ";"].map(|mark| [format!("{mark} {BLOCK}"), format!("{}{mark} {BLOCK}", BLOCK.trim())]);
+        for text in comments.into_iter().flatten().chain([joined]) {
             let blocks = |text: &str| text.lines().filter(|line| line.starts_with("-----BEGIN")).count();
             assert_eq!(blocks(&pem(text.as_bytes()).unwrap()), blocks(&text), "{text}");
         }
@@ -101,8 +103,8 @@ mod tests {
 
     #[test]
     fn text_around_a_block_stays() {
-        let text = format!("Each block has a -----BEGIN line.\n{BLOCK}\0");
-        assert_eq!(pem(text.as_bytes()).unwrap(), text + "\n");
+        let text = format!("Each block has a -----BEGIN line.\n{BLOCK}\0\n");
+        assert_eq!(pem(text.as_bytes()).unwrap(), text);
     }
 
     #[test]
