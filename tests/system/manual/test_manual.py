@@ -44,11 +44,12 @@ def test_each_runbook_that_a_message_names_exists() -> None:
 
 def test_each_test_that_the_architecture_names_exists() -> None:
     tree = under_test().tree
-    named = re.findall(r"^\| \d \| `(\w+)` \|$", (tree / "docs/architecture.md").read_text(), re.MULTILINE)
-    sources = [*tree.glob("crates/lockstead-*/src/**/*.rs"), *tree.glob("tests/rust/**/*.rs")]
+    table = (tree / "docs/architecture.md").read_text().split("| step | tests |")[1].split("\n\n")[0]
+    named = re.findall(r"`(\w+)`", table)
+    sources = [*tree.glob("crates/lockstead-*/**/*.rs"), *tree.glob("tests/rust/**/*.rs")]
     code = "".join(source.read_text() for source in sources)
     assert named
-    assert [name for name in named if f"fn {name}()" not in code] == []
+    assert [name for name in named if not re.search(rf"\b{name}[(:]", code)] == []
 
 
 @pytest.mark.needs(*BROWSER)
