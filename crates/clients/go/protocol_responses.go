@@ -151,8 +151,6 @@ func decodeError(status int, text []byte) *Error {
 		refused.Kind = ErrNotHolder
 	case refused.Code == "other_use":
 		refused.useNumber = body.Error.UseNumber
-	case refused.Code == "invalid_field" && refused.field == "new_use":
-		refused.Message += ": to use an owner with this client, upgrade the nodes first"
 	case refused.Code == "done", refused.Code == "held" && body.Error.HoldOffMS == 0: // Or nobody has it: after a restore.
 		refused.Kind, refused.Lock = ErrHeld, body.Error.LockState
 		refused.Period, refused.HolderPeriod = body.Error.Period, body.Error.HolderPeriod

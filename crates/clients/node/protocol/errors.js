@@ -51,10 +51,6 @@ function refusal(error, asked, pool) {
   if (code === "not_holder") {
     return new NotHolderError(printable(message), { code });
   }
-  if (code === "invalid_field" && error.field === "new_use") {
-    const advice = "to use an owner with this client, upgrade the nodes first";
-    return new RefusedError(`${message}: ${advice}`, { code });
-  }
   if (code === "already_done") return alreadyDone({ ...error, name: asked });
   // After a restore nothing is granted for a while, and nobody holds the lock.
   if (code !== "done" && (code !== "held" || hold_off_ms > 0)) {

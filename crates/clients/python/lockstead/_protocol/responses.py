@@ -124,8 +124,6 @@ def as_error(answer: Answer, name: str | None = None) -> Error:
         return _already_done(answer.body, name)
     if _is_held(answer.body):
         return _held(answer.body)
-    if answer.code == "invalid_field" and answer.body.get("field") == "new_use":
-        message += ": to use an owner with this client, upgrade the nodes first"
     return Refused(message, answer.code)
 
 

@@ -17,8 +17,7 @@ module Lockstead
       # After a restore nobody gets a lock for a while: that isn't somebody else who does the work.
       raise held(message) if code == 'done' || (code == 'held' && !hold_off_ms)
 
-      advice = ': to use an owner with this client, upgrade the nodes first' if refuses?('new_use')
-      raise Refused.new("#{message}#{advice}", code:)
+      raise Refused.new(message, code:)
     end
 
     # As +value+, but nil if the lock isn't held any more and another try may have ended it: then that is done.

@@ -216,10 +216,6 @@ final class AcquireCall {
 
   private LocksteadException refusal(Reply reply) {
     Json error = reply.body();
-    if (reply.is("invalid_field") && error.string("field").equals("new_use")) {
-      String advice = "to use an owner with this client, upgrade the nodes first";
-      return new RefusedException(reply.code(), reply.message() + ": " + advice);
-    }
     if (reply.is("already_done")) {
       String job = "the job " + Text.quote(claim.name()) + " is already done, but ";
       error
