@@ -33,6 +33,7 @@ jobs:
     uses: ./.github/workflows/debian.yml
     with:
       command: .ci/full ${{ matrix.step }}
+      cache: read
 
   advisories:
     uses: ./.github/workflows/debian.yml
