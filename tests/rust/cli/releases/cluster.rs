@@ -42,7 +42,9 @@ fn a_killed_cluster_of_each_release_keeps_its_locks_responses_keys_and_metrics()
             assert!(node.output().contains("elections after 1500 ms"), "{}", node.output());
         }
         cluster.replay(&json!({"path": "/v1/admin/leader", "body": {"to": 1}, "status": 200, "answer": {"leader": 1}}));
-        cluster.replay(&json!({"path": "/v1/admin/upgrade", "status": 200, "answer": {"level": Level::FLOOR.0}}));
+        // Only data below the floor is raised without `upgrade finish`.
+        let level = recorded["level"].as_u64().unwrap_or(0).max(u64::from(Level::FLOOR.0));
+        cluster.replay(&json!({"path": "/v1/admin/upgrade", "status": 200, "answer": {"level": level}}));
         let first = &cluster.nodes[0];
         for (path, jobs) in job_lists(&recorded) {
             assert_same_jobs(jobs, &cluster.ask(first, "GET", path, &Value::Null).body);

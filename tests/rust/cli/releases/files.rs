@@ -19,17 +19,18 @@ fn a_backup_of_each_release_is_read_and_restored() {
         assert_eq!(difference("the backup", recorded, &serde_json::from_str(&shown.stdout).unwrap()), None);
         // This machine's clock may be behind the one that made the backup.
         let floor = (release.recorded_at().duration_since(UNIX_EPOCH).unwrap().as_secs() + 1) * 1_000_000;
-        let restore = ["--restore", &file, "--holders-are-dead", "--keys=drop", &format!("--fence-floor={floor}")];
+        let restore = ["--restore", &file, "--holders-are-dead", "--keys=keep", &format!("--fence-floor={floor}")];
         let cluster = Setup::of(1).with_founder_args(&restore).start();
         assert!(take(&cluster.api(1), "plain", secs(60)).fence > floor);
         for (path, jobs) in job_lists(&release.recorded()) {
             assert_same_jobs(jobs, &cluster.api(1).read(path).unwrap().must_be_ok().body);
         }
-        for (path, notes) in answers(&release.recorded()) {
+        for (path, answer) in answers(&release.recorded()) {
             let shows_notes = path.starts_with("/v1/locks/list?has=") || path == "/v1/locks/get?name=timed-pause";
-            if shows_notes && !has_ended_pause(notes) {
+            let is_in_backup = shows_notes || path == "/v1/admin/keys";
+            if is_in_backup && !has_ended_pause(answer) {
                 let restored = cluster.api(1).read(path).unwrap();
-                assert_eq!(difference(path, notes, &restored.body), None, "{restored:?}");
+                assert_eq!(difference(path, answer, &restored.body), None, "{restored:?}");
             }
         }
     }

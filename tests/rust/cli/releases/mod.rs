@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::harness::clock::secs;
 
 /// The oldest release comes first.
-const RELEASES: [Release; 8] = [
+const RELEASES: [Release; 9] = [
     Release("3dbcc9b"),
     Release("4c4eb8b"),
     Release("df7ef9a"),
@@ -23,6 +23,7 @@ const RELEASES: [Release; 8] = [
     Release("d2658352"),
     Release("5900ee15"),
     Release("72ba891f"),
+    Release("63f80133"),
 ];
 
 /// Fields whose values depend on timing, or are meant for people. Only their types have to stay.
