@@ -23,8 +23,6 @@ LEFT_OUT = {
     "fuzzTestShouldPass": "its threads retry without a pause or a queue; tests/clients/faults looks for two holders",
     "shouldTimeout": "lockAtMostFor frees nothing, so that a slow task never runs twice at once",
     "shouldNotBeAbleToExtendExpiredLock": "the same: a lock past its lockAtMostFor is still held",
-    "lockCanNotBeExtendedTwice": "extend returns the same lock, and programs for 0.4.0 may go on using the first one",
-    "lockCanNotBeUnlockedAfterExtending": "the same",
 }
 
 

@@ -34,10 +34,12 @@ import net.javacrumbs.shedlock.support.LockException;
  *   <li>{@code lockAtMostFor} frees nothing, so a slow task never runs twice at once. When it is
  *       over, a warning is logged.
  *   <li>{@code lockAtLeastFor} counts from the grant, and takes effect when the task ends.
- *   <li>{@code extend} replaces both, counted from its call. It fails if the lock was lost. Only
- *       the unlock checks its {@code lockAtLeastFor} against the cluster's longest TTL.
- *   <li>A loss does not stop the task. It is logged once it is known, and then the unlock throws
- *       {@link NotHolderException}, which reaches the scheduler's error handler.
+ *   <li>{@code extend} replaces both, counted from its call. It returns a new lock, and the old one
+ *       can no longer be extended or unlocked. Only the unlock checks the new {@code
+ *       lockAtLeastFor} against the cluster's longest TTL.
+ *   <li>A loss does not stop the task. It is logged once it is known. Then {@code extend} returns
+ *       no lock, and the unlock throws {@link NotHolderException}, which reaches the scheduler's
+ *       error handler.
  * </ul>
  */
 public final class LocksteadLockProvider implements ExtensibleLockProvider, AutoCloseable {
@@ -51,8 +53,8 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
   private final ScheduledThreadPoolExecutor timer =
       new ScheduledThreadPoolExecutor(1, LocksteadLockProvider::makeThread);
 
-  /** The runs that have ended, and whose locks the timer will release. */
-  private final Set<Run> lingering = ConcurrentHashMap.newKeySet();
+  /** The locks whose tasks have ended, and which the timer will release. */
+  private final Set<TaskLock> lingering = ConcurrentHashMap.newKeySet();
 
   /** A provider whose locks have a TTL of 30 s. A lock's name is the prefix and then the task's. */
   public LocksteadLockProvider(LocksteadClient client, String prefix) {
@@ -83,7 +85,7 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
       Guard guard =
           client.lock(
               prefix + task.getName(), atLeast.isNegative() ? options : options.keep(atLeast));
-      return Optional.of(new Run(guard, task));
+      return Optional.of(new TaskLock(guard, System.nanoTime(), task.getLockAtMostFor(), atLeast));
     } catch (HeldException e) {
       return Optional.empty();
     } catch (LocksteadException e) {
@@ -121,7 +123,7 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
       Thread.currentThread().interrupt();
     }
     timer.shutdownNow();
-    lingering.forEach(run -> run.stopLingering(run::keep));
+    lingering.forEach(lock -> lock.stopLingering(lock::keep));
   }
 
   private static Thread makeThread(Runnable work) {
@@ -130,35 +132,37 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
     return thread;
   }
 
-  /** One run of a task. Any thread may extend and unlock it. */
-  private final class Run implements SimpleLock {
+  /** A task's lock, until it is extended or unlocked. Any thread may do either. */
+  private final class TaskLock implements SimpleLock {
     private final Guard guard;
-    private final long grantedAtNs = System.nanoTime();
-    private final ReentrantLock lock = new ReentrantLock();
-    private boolean isUnlocked;
-    private Future<?> warning;
+    private final long grantedAtNs;
 
     /** Counted from the grant. */
-    private Duration atLeast;
+    private final Duration atLeast;
 
-    Run(Guard guard, LockConfiguration task) {
+    private final Future<?> warning;
+    private final ReentrantLock lock = new ReentrantLock();
+    private boolean isValid = true;
+
+    TaskLock(Guard guard, long grantedAtNs, Duration atMost, Duration atLeast) {
       this.guard = guard;
-      atLeast = task.getLockAtLeastFor();
-      warning = warnAfter(task.getLockAtMostFor());
+      this.grantedAtNs = grantedAtNs;
+      this.atLeast = atLeast;
+      warning = warnAfter(atMost);
     }
 
     @Override
     public Optional<SimpleLock> extend(Duration lockAtMostFor, Duration lockAtLeastFor) {
       lock.lock();
       try {
-        checkNotUnlocked();
+        checkValid();
         if (!guard.isHeld()) {
+          // This lock stays valid, because ShedLock still unlocks it. That must report the loss.
           return Optional.empty();
         }
-        atLeast = age().plus(lockAtLeastFor);
-        warning.cancel(false);
-        warning = warnAfter(lockAtMostFor);
-        return Optional.of(this);
+        var extended = new TaskLock(guard, grantedAtNs, lockAtMostFor, age().plus(lockAtLeastFor));
+        invalidate();
+        return Optional.of(extended);
       } finally {
         lock.unlock();
       }
@@ -168,9 +172,8 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
     public void unlock() {
       lock.lock();
       try {
-        checkNotUnlocked();
-        isUnlocked = true;
-        warning.cancel(false);
+        checkValid();
+        invalidate();
       } finally {
         lock.unlock();
       }
@@ -229,10 +232,16 @@ public final class LocksteadLockProvider implements ExtensibleLockProvider, Auto
       return Duration.ofNanos(System.nanoTime() - grantedAtNs);
     }
 
-    private void checkNotUnlocked() {
-      if (isUnlocked) {
-        throw new IllegalStateException(guard + " is already unlocked");
+    private void checkValid() {
+      if (!isValid) {
+        throw new IllegalStateException(
+            guard + " is already unlocked or extended: after extend, use the lock that it returns");
       }
+    }
+
+    private void invalidate() {
+      isValid = false;
+      warning.cancel(false);
     }
   }
 }

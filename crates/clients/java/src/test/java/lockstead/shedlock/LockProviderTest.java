@@ -24,7 +24,9 @@ import lockstead.LocksteadClient;
 import lockstead.NotHolderException;
 import lockstead.UnavailableException;
 import lockstead.WatchOptions;
+import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockConfiguration;
+import net.javacrumbs.shedlock.core.LockExtender;
 import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.support.LockException;
 import org.junit.jupiter.api.AfterEach;
@@ -125,6 +127,17 @@ class LockProviderTest extends AdapterTest {
   void extendReplacesLockAtLeastFor() throws Exception {
     provider.lock(task(HOUR, HOUR)).orElseThrow().extend(HOUR, ZERO).orElseThrow().unlock();
     provider.lock(task(HOUR, ZERO)).orElseThrow().extend(HOUR, HOUR).orElseThrow().unlock();
+    assertKeptForAnHour();
+  }
+
+  @Test
+  void aTaskCanExtendItsLockThroughLockExtender() throws Exception {
+    Runnable work =
+        () -> {
+          LockExtender.extendActiveLock(HOUR, ZERO);
+          LockExtender.extendActiveLock(HOUR, HOUR);
+        };
+    new DefaultLockingTaskExecutor(provider).executeWithLock(work, task(HOUR, ZERO));
     assertKeptForAnHour();
   }
 
