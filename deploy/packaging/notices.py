@@ -10,7 +10,7 @@ import re
 import subprocess
 import sys
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 # A heading and its text.
@@ -46,10 +46,14 @@ Lockstead's source:
 """
 
 
-def output(*command: str | Path) -> str:
+class NoticeError(Exception):
+    """A reason why some notices can't be written."""
+
+
+def output(*command: str | Path, advice: str = "") -> str:
     ran = subprocess.run(command, check=False, stdout=subprocess.PIPE, encoding="utf-8")
     if ran.returncode:
-        sys.exit(f"notices: `{' '.join(map(str, command))}` failed")
+        raise NoticeError(f"`{' '.join(map(str, command))}` failed. {advice}".strip())
     return ran.stdout.strip()
 
 
@@ -64,9 +68,11 @@ def licence_files(folder: Path) -> list[Path]:
 
 def crates(target: str) -> Iterator[Notice]:
     options = "--frozen", "--fail", "--format=json", "--config=deploy/packaging/about.toml", f"--target={target}"
-    report = json.loads(output("cargo-about", "generate", *options))
+    advice = "If it names no crate, check that cargo-about has the version in docs/releasing.md"
+    report = json.loads(output("cargo-about", "generate", *options, advice=advice))
     packages = [crate["package"] for crate in report["crates"]]
     folders = {package["name"]: Path(package["manifest_path"]).parent for package in packages}
+    bare: list[str] = []
     for package in packages:
         name, folder = f"{package['name']} {package['version']}", Path(package["manifest_path"]).parent
         if package["name"].startswith("lockstead"):
@@ -81,11 +87,13 @@ def crates(target: str) -> Iterator[Notice]:
             elif files:
                 yield from ((name, read(file)) for file in files)
             else:
-                sys.exit(f"notices: {name} has no licence file for {licence['id']}. See LICENCE_FROM in {__file__}")
+                bare.append(f"{name} has no licence file for {licence['id']}")
         # Code that the crate has taken from others, and the NOTICE files that the Apache licence asks to pass on.
         for file in files:
             if file.parent != folder or re.search("notice|third", file.name, re.IGNORECASE):
                 yield name, read(file)
+    if bare:
+        raise NoticeError(f"{', and '.join(bare)}. See LICENCE_FROM in {__file__}")
     (header,) = folders["lua-src"].glob("lua-5.4.*/lua.h")
     yield header.parent.name.replace("lua-", "Lua "), read(header).rpartition("/*")[2].partition("*/")[0]
 
@@ -99,13 +107,17 @@ def standard_library() -> Notice:
     # Debian's Rust has this file instead.
     for file in documents.glob("libstd-rust*-dev/copyright"):
         return name, read(file)
-    sys.exit(f"notices: {documents} lacks the licences of Rust's standard library")
+    raise NoticeError(f"{documents} lacks the licences of Rust's standard library")
 
 
 def system_library(gcc: str, file: str) -> tuple[str, str]:
     """The source package, as NAME=VERSION, and the copyright file of a library that gcc links."""
-    path = Path(output(gcc, f"-print-file-name={file}")).resolve()
-    package = output("dpkg-query", "--search", path).partition(": ")[0]
+    path = Path(output(gcc, f"-print-file-name={file}"))
+    # If gcc finds no such file, it prints the bare name.
+    if not path.is_absolute():
+        raise NoticeError(f"{gcc} finds no {file}. Install the packages that docs/releasing.md names")
+    advice = f"The program may only be linked with a {file} from a package of the system"
+    package = output("dpkg-query", "--search", path.resolve(), advice=advice).partition(": ")[0]
     # A package for cross-compiling is built from another source package, which it names in Built-Using.
     fields = output("dpkg-query", "--show", "--showformat=${Built-Using}, ${Source}", package)
     source = output("dpkg-query", "--show", "--showformat=${source:Package}=${source:Version}", package)
@@ -114,21 +126,44 @@ def system_library(gcc: str, file: str) -> tuple[str, str]:
     return source, read(Path("/usr/share/doc", package.partition(":")[0], "copyright"))
 
 
-def system_libraries(target: str, gcc: str) -> Iterator[Notice]:
+def glibc(target: str, gcc: str) -> Iterator[Notice]:
     system = platform.freedesktop_os_release()["PRETTY_NAME"]
     source, text = system_library(gcc, "libc.a")
     yield f"The GNU C Library, {source}", GLIBC.format(system=system, source=source, target=target) + text
     yield "The GNU Lesser General Public License", read(COMMON_LICENCES / "LGPL-2.1")
+
+
+def gcc_runtime(gcc: str) -> Iterator[Notice]:
     source, text = system_library(gcc, "libgcc.a")
     yield f"The GCC runtime library, {source}, under the GCC Runtime Library Exception", text
     yield "The GNU General Public License", read(COMMON_LICENCES / "GPL-3")
+
+
+def all_notices(target: str, gcc: str) -> list[Notice]:
+    """Tries each source even if another has failed, so that one run reports what all of them lack."""
+    sources: list[Callable[[], Iterable[Notice]]] = [
+        lambda: glibc(target, gcc),
+        lambda: gcc_runtime(gcc),
+        lambda: sorted(crates(target)),
+        lambda: [standard_library()],
+    ]
+    notices: list[Notice] = []
+    errors: list[str] = []
+    for source in sources:
+        try:
+            notices += source()
+        except (NoticeError, OSError) as error:
+            errors.append(f"notices: {error}")
+    if errors:
+        sys.exit("\n".join(errors))
+    return notices
 
 
 def main(target: str, gcc: str) -> None:
     # Many crates have the same text, apart from white space. It is printed once, below all their names.
     texts: dict[str, str] = {}
     names: dict[str, set[str]] = defaultdict(set)
-    for name, text in *system_libraries(target, gcc), *sorted(crates(target)), standard_library():
+    for name, text in all_notices(target, gcc):
         words = " ".join(text.split())
         texts.setdefault(words, text.strip("\n"))
         names[words].add(name)

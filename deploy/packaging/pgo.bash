@@ -19,6 +19,7 @@ is_instrumented() { grep --quiet --text LLVM_PROFILE_FILE "$1"; }
 
 compile_with_pgo() {
     local profile=$target/pgo/lockstead.profdata raw=$work/profiles
+    find_profdata
     say "PGO: the instrumented program"
     compile "$target/pgo" -Cprofile-generate
     say "PGO: the training"

@@ -3,46 +3,47 @@
 
 declare -A machine_of=([amd64]=x86_64 [arm64]=aarch64)
 declare -A elf_machine_of=([amd64]=X86-64 [arm64]=AArch64)
+static_link=(-C target-feature=+crt-static -C link-arg=deploy/packaging/resolver.c)
 
 this_arch() { uname -m | sed 's/^x86_64$/amd64/; s/^aarch64$/arm64/'; }
 is_foreign() { [[ $arch != "$(this_arch)" ]]; }
 rust_target() { echo "${machine_of[$arch]}-unknown-linux-gnu"; }
 
-# The name of gcc or of one of the binutils.
-gnu() { if is_foreign; then echo "${machine_of[$arch]}-linux-gnu-$1"; else echo "$1"; fi; }
+# The path of one of the system's GNU tools.
+gnu() { echo "/usr/bin/${machine_of[$arch]}-linux-gnu-$1"; }
+
+# The system's C compiler. The PATH may lead to another one, which would link its own runtime library, and the notices
+# can only describe a library that dpkg knows. Under the name gcc, rustc would link with GNU ld instead of its own lld.
+system_cc() { if is_foreign; then gnu gcc; else echo /usr/bin/cc; fi; }
 
 tools_for_program() {
-    echo readelf "$(gnu strip)" "$(gnu gcc)" cargo rustc cargo-about dpkg-query python3
+    echo readelf "$(gnu strip)" "$(system_cc)" cargo rustc cargo-about dpkg-query python3
     if is_foreign; then echo "qemu-${machine_of[$arch]}"; fi
-}
-
-check_rust_target() {
-    [[ -d $(rustc --print target-libdir --target "$(rust_target)") ]] ||
-        fail "Rust can't build for $arch. Run: rustup target add $(rust_target)"
 }
 
 run_program() {
     if is_foreign; then "qemu-${machine_of[$arch]}" "$program" "$@"; else "$program" "$@"; fi
 }
 
-# compile DIRECTORY [FLAG OF rustc]: without a flag, only the link differs from `cargo build --profile dist`.
+# compile DIRECTORY [FLAG OF rustc]...: without a flag, only the C compiler and the link differ from
+# `cargo build --profile dist`.
 compile() {
-    local settings=() variables=() flags
-    if is_foreign; then settings=(--config "target.$(rust_target).linker='$(gnu gcc)'"); fi
-    if (($# > 1)); then
-        # Cargo adds this to the flags of .cargo/config.toml. But if the caller has set flags, it reads only those.
-        settings+=(--config "target.$(rust_target).rustflags=['''$2''']")
-        if [[ -v CARGO_ENCODED_RUSTFLAGS || -v RUSTFLAGS ]]; then
-            flags=(${CARGO_ENCODED_RUSTFLAGS:+"$CARGO_ENCODED_RUSTFLAGS"})
-            [[ -v CARGO_ENCODED_RUSTFLAGS ]] || read -ra flags <<<"${RUSTFLAGS//$'\n'/ }"
-            flags+=("$2")
-            variables=("CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")")
-        fi
+    local ours=("${@:2}" "-Clinker=$(system_cc)") settings variables flags
+    # The crate cc compiles the C of ring and Lua. It prefers these two names to CC, HOST_CC and TARGET_CC.
+    variables=("CC_$(rust_target)=$(system_cc)" "CC_$(rust_target | tr - _)=$(system_cc)")
+    # Cargo adds these to the flags of .cargo/config.toml. But if the caller has set flags, it reads only those. In both
+    # cases ours come later, so our linker overrides the caller's.
+    settings=(--config "target.$(rust_target).rustflags=[$(printf "'''%s'''," "${ours[@]}")]")
+    if [[ -v CARGO_ENCODED_RUSTFLAGS || -v RUSTFLAGS ]]; then
+        flags=(${CARGO_ENCODED_RUSTFLAGS:+"$CARGO_ENCODED_RUSTFLAGS"})
+        [[ -v CARGO_ENCODED_RUSTFLAGS ]] || read -ra flags <<<"${RUSTFLAGS//$'\n'/ }"
+        flags+=("${ours[@]}")
+        variables+=("CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")")
     fi
     # Cargo would compile ring, and all that uses it, again for each new SOURCE_DATE_EPOCH.
     env --unset SOURCE_DATE_EPOCH "${variables[@]}" \
         cargo rustc --locked --profile dist --target "$(rust_target)" --target-dir "$1" "${settings[@]}" \
-        --bin lockstead -- -C target-feature=+crt-static -C link-arg=deploy/packaging/resolver.c
+        --bin lockstead -- "${static_link[@]}"
 }
 
 build_program() {
@@ -56,17 +57,29 @@ build_program() {
     fi
 }
 
-# Leaves the stripped program in `program`, its manual pages and completions in `share`, and its licences in `notices`.
+# Sets the paths of what the packages hold: the stripped program, its manual pages and completions, and its licences.
+lay_out_contents() {
+    program=$work/$arch/lockstead share=$work/$arch/share notices=$work/$arch/THIRD-PARTY-NOTICES
+    mkdir -p "$share"/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
+}
+
+write_notices() {
+    lay_out_contents
+    # cargo-about runs offline, and also reads the crates of other platforms.
+    cargo fetch --quiet --locked
+    python3 deploy/packaging/notices.py "$(rust_target)" "$(system_cc)" >"$notices"
+}
+
+# Fills `program` and `share`. The notices are written earlier, by `get_ready`.
 prepare_program() {
     local source=${prebuilt:-$target/$(rust_target)/dist/lockstead} headers said
-    program=$work/$arch/lockstead share=$work/$arch/share notices=$work/$arch/THIRD-PARTY-NOTICES
+    lay_out_contents
     [[ -n $prebuilt ]] || build_program
     headers=$(LC_ALL=C readelf --file-header --program-headers "$source" 2>/dev/null) || fail "$source is not a program"
     [[ $headers == *"${elf_machine_of[$arch]}"* ]] || fail "$source is not a program for $arch. Give its --arch"
     [[ $headers != *INTERP* ]] || fail "$source needs shared libraries, and the packages bring none. Give a static one"
     ! is_instrumented "$source" || fail "$source is instrumented for PGO, so it is slow and writes a profile at each exit"
 
-    mkdir -p "$share"/{man/man1,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
     "$(gnu strip)" -o "$program" "$source"
     chmod 755 "$program"
     said=$(run_program --version) || fail "$source doesn't run"
@@ -75,9 +88,6 @@ prepare_program() {
     run_program completion bash >"$share/bash-completion/completions/lockstead"
     run_program completion zsh >"$share/zsh/site-functions/_lockstead"
     run_program completion fish >"$share/fish/vendor_completions.d/lockstead.fish"
-    # cargo-about runs offline, and also reads the crates of other platforms.
-    cargo fetch --quiet --locked
-    python3 deploy/packaging/notices.py "$(rust_target)" "$(gnu gcc)" >"$notices"
 }
 
 # Laid out as in "Install on a host with systemd" of docs/deploy.md.

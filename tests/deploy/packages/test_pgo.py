@@ -10,6 +10,9 @@ from tests.deploy.packages.support import RELEASE_MARKS, attempt
 
 pytestmark = RELEASE_MARKS
 
+# The first argument of the calls that a script replaces. The notices need the real tools for all other calls.
+REPLACED_CALLS = {"cargo": "rustc", "python3": "*/train.py", "rustc": "-vV"}
+
 
 @pytest.fixture
 def failed_release(release, app):
@@ -17,7 +20,8 @@ def failed_release(release, app):
 
     def run(*options, scripts, **variables):
         for tool, script in {"cargo": "exit 0", **scripts}.items():
-            (app / tool).write_text(f"#!/bin/sh\n{script}\n")
+            cases = f'{REPLACED_CALLS[tool]}) {script} ;;\n*) exec {shutil.which(tool)} "$@" ;;'
+            (app / tool).write_text(f"#!/bin/sh\ncase $1 in\n{cases}\nesac\n")
             (app / tool).chmod(0o755)
         variables |= {"PATH": f"{app}:{os.environ['PATH']}", "CARGO_TARGET_DIR": str(app / "target")}
         ran = attempt(release.copy / "deploy/release", "--out", app / "out", *options, "tarball", **variables)
