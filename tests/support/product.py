@@ -18,7 +18,7 @@ from tests.support.tools import Missing, Tool
 
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
-LAST_RELEASE_COMMIT = "72ba891f466d34d3d467042e338a521cf36a6e66"
+LAST_RELEASE_COMMIT = "63f801337d0183822f6a0c8a15fa1f9e2cc0da3b"
 LAST_RELEASE_FILES = ROOT / "tests/releases" / LAST_RELEASE_COMMIT[:8]
 RUST_DRIVER = "crates/lockstead-client/examples/conformance.rs"
 

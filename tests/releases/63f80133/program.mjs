@@ -1,4 +1,4 @@
-// A program that follows the manual of 0.7.0. It needs a new cluster at
+// A program that follows the manual of 0.8.0. It needs a new cluster at
 // LOCKSTEAD_ENDPOINTS, and lockstead on the PATH.
 
 import assert from "node:assert/strict";
@@ -30,6 +30,15 @@ await kept.release();
 await client.withLock("kept", async (again) => {
   assert.ok(again.fence > kept.fence);
 });
+
+// An owner enters its lock again, and holds it until its last guard ends.
+const outer = await client.lock("owned", { owner: "web-3" });
+const inner = await client.lock("owned", { owner: "web-3" });
+assert.equal(inner.fence, outer.fence);
+await inner.release();
+await assert.rejects(client.lock("owned"), HeldError);
+await outer.release();
+await client.withLock("owned", async () => {});
 
 // A job runs once in its period.
 let runs = 0;

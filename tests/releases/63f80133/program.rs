@@ -1,4 +1,4 @@
-//! A program that follows the manual of 0.7.0. It needs a new cluster at `LOCKSTEAD_ENDPOINTS`, and `lockstead` on the
+//! A program that follows the manual of 0.8.0. It needs a new cluster at `LOCKSTEAD_ENDPOINTS`, and `lockstead` on the
 //! `PATH`.
 
 use std::process::Command;
@@ -31,6 +31,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let again = client.lock("kept").acquire()?;
     assert!(again.fence() > kept_fence);
     again.release()?;
+
+    // A request ID enters its lock again, and holds it until its last guard ends.
+    let owned = client.lock("owned").request_id("a-request-id-of-web-3");
+    let outer = owned.acquire()?;
+    let inner = owned.acquire()?;
+    assert_eq!(inner.fence(), outer.fence());
+    inner.release()?;
+    assert!(client.lock("owned").acquire().is_err());
+    outer.release()?;
+    client.lock("owned").acquire()?.release()?;
 
     // A job runs once in its period.
     let mut runs = 0;

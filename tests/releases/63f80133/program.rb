@@ -1,6 +1,6 @@
 # frozen_string_literal: true
 
-# A program that follows the manual of 0.7.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS, and lockstead on the PATH.
+# A program that follows the manual of 0.8.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS, and lockstead on the PATH.
 
 require 'lockstead'
 
@@ -34,6 +34,18 @@ kept.release
 
 # A released lock is free at once.
 client.lock('kept') { |again| check again.fence > kept.fence }
+
+# An owner enters its lock again, and holds it until its last guard ends.
+client.lock('owned', owner: 'web-3') do |outer|
+  client.lock('owned', owner: 'web-3') { |inner| check inner.fence == outer.fence }
+  check_raises(Lockstead::Held) { client.lock('owned') }
+end
+client.lock('owned').release
+
+# Without a guard, one release ends all uses of an owner's hold.
+client.acquire_as('leader', 'web-3')
+client.release('leader', client.acquire_as('leader', 'web-3'))
+client.lock('leader').release
 
 # A job runs once in its period.
 runs = 0

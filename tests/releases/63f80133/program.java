@@ -1,4 +1,4 @@
-// A program that follows the manual of 0.7.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS.
+// A program that follows the manual of 0.8.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS.
 
 import java.time.Duration;
 import lockstead.Guard;
@@ -37,6 +37,16 @@ final class Program {
       try (var again = client.lock("kept", plain)) {
         check(again.fence() > kept.fence());
       }
+
+      // An owner enters its lock again, and holds it until its last guard ends.
+      var owned = plain.owner("web-3");
+      try (var outer = client.lock("owned", owned)) {
+        try (var inner = client.lock("owned", owned)) {
+          check(inner.fence() == outer.fence());
+        }
+        checkThrows(HeldException.class, () -> client.lock("owned", plain));
+      }
+      client.lock("owned", plain).close();
 
       // A job runs once in its period.
       var yearly = plain.schedule("@yearly");

@@ -1,4 +1,4 @@
-"""A program that follows the manual of 0.7.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS."""
+"""A program that follows the manual of 0.8.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS."""
 
 import lockstead
 import pytest
@@ -24,6 +24,21 @@ with client.lock("kept", ttl=5) as kept:
 # A released lock is free at once.
 with client.lock("kept") as again:
     assert again.fence > kept.fence
+
+# An owner enters its lock again, and holds it until its last guard ends.
+with client.lock("owned", owner="web-3") as outer:
+    with client.lock("owned", owner="web-3") as inner:
+        assert inner.fence == outer.fence
+    with pytest.raises(lockstead.Held), client.lock("owned"):
+        pass
+with client.lock("owned"):
+    pass
+
+# Without a guard, one release ends all uses of an owner's hold.
+client.acquire_as("leader", "web-3")
+client.release("leader", client.acquire_as("leader", "web-3"))
+with client.lock("leader"):
+    pass
 
 # A job runs once in its period.
 runs = 0

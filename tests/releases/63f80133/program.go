@@ -1,4 +1,4 @@
-// A program that follows the manual of 0.7.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS, and lockstead on the PATH.
+// A program that follows the manual of 0.8.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS, and lockstead on the PATH.
 package main
 
 import (
@@ -57,6 +57,17 @@ func main() {
 	again := must(client.Lock(ctx, "kept", lockstead.Options{}))
 	check(again.Fence > kept.Fence)
 	checkError(again.Release(), nil)
+
+	// An owner enters its lock again, and holds it until its last guard ends.
+	owned := lockstead.Options{Owner: "web-3"}
+	outer := must(client.Lock(ctx, "owned", owned))
+	inner := must(client.Lock(ctx, "owned", owned))
+	check(inner.Fence == outer.Fence)
+	checkError(inner.Release(), nil)
+	_, err = client.Lock(ctx, "owned", lockstead.Options{})
+	checkError(err, lockstead.ErrHeld)
+	checkError(outer.Release(), nil)
+	checkError(must(client.Lock(ctx, "owned", lockstead.Options{})).Release(), nil)
 
 	// A job runs once in its period.
 	runs := 0

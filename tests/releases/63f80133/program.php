@@ -1,6 +1,6 @@
 <?php
 
-// A program that follows the manual of 0.7.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS.
+// A program that follows the manual of 0.8.0. It needs a new cluster at LOCKSTEAD_ENDPOINTS.
 
 declare(strict_types=1);
 
@@ -48,6 +48,15 @@ $kept->release();
 
 // A released lock is free at once.
 $client->with('kept', fn (Lockstead\Lock $again) => $check($again->fence > $kept->fence));
+
+// An owner enters its lock again, and holds it until its last guard ends.
+$outer = $client->lock('owned', owner: 'web-3');
+$inner = $client->lock('owned', owner: 'web-3');
+$check($inner->fence === $outer->fence);
+$inner->release();
+$checkThrows(HeldException::class, fn () => $client->lock('owned'));
+$outer->release();
+$client->lock('owned')->release();
 
 // A job runs once in its period.
 $runs = 0;
