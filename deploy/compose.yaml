@@ -7,7 +7,7 @@
 name: lockstead
 
 x-node: &node
-  image: ${LOCKSTEAD_IMAGE:-localhost/lockstead:0.8.0}
+  image: ${LOCKSTEAD_IMAGE:-localhost/lockstead:0.9.0}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]

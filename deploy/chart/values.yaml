@@ -11,7 +11,7 @@ existingCluster: null
 image:
   # Push the image to your own registry, and name it here.
   repository: localhost/lockstead
-  # Default: the chart's appVersion. To pin a digest, write 0.8.0@sha256:...
+  # Default: the chart's appVersion. To pin a digest, write 0.9.0@sha256:...
   tag: ""
   pullPolicy: IfNotPresent
   # Names of Secrets.

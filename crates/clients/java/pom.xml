@@ -5,7 +5,7 @@
 
   <groupId>lockstead</groupId>
   <artifactId>lockstead</artifactId>
-  <version>0.8.0</version>
+  <version>0.9.0</version>
   <name>Lockstead</name>
   <description>Locks between programs on different machines, from a Lockstead cluster</description>
   <licenses>
