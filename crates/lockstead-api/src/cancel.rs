@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::acquire::AcquireRequest;
+use crate::fault::Fault;
 use crate::locks::Secret;
-use crate::read::Fault;
 
 /// Cancels an acquire, with all its copies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,7 +6,7 @@ use lockstead_core::NodeId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::members::MembershipId;
+use crate::membership::MembershipId;
 
 /// The cluster as the answering node sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::holders::Holders;
 use crate::jobs::{PauseBody, RunBody};
 use crate::locks::rfc3339;
-use crate::members::{MembershipId, ToGo};
+use crate::membership::{MembershipId, ToGo};
 use crate::notes::SequenceBody;
 use crate::watch::PastHold;
 

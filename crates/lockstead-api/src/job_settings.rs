@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::OVERDUE_AFTER_MS_MAX;
+use crate::fault::Fault;
 use crate::locks::{lock, reason, rfc3339};
-use crate::read::Fault;
 
 /// Makes a job known before it runs, or gives it a new schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
+use crate::fault::Fault;
 use crate::locks::rfc3339;
-use crate::read::Fault;
 
 /// What the secret of a key begins with, so that scanners find one that was published.
 pub const KEY_PREFIX: &str = "lsk_";

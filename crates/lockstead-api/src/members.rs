@@ -5,15 +5,15 @@
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
-use std::str::FromStr;
 
 use lockstead_core::{ClusterId, NodeId};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{ErrorBody, ErrorCode};
+use crate::fault::Fault;
 use crate::locks::at_most;
-use crate::read::Fault;
+use crate::membership::{MembershipId, ToGo, plain_number};
 use crate::{NODE_ID_MAX, WAIT_MS_MAX};
 
 /// The longest address, in bytes: the longest DNS name, a colon, a port.
@@ -21,48 +21,6 @@ const ADDRESS_BYTES_MAX: usize = 260;
 /// What an address has to be.
 pub(crate) const ADDRESS: &str = "host:port, port 1 to 65535, without a scheme, and not 0.0.0.0 or [::], which nobody \
                                   can dial; peer and api must differ";
-
-/// The log id of a membership: it changes whenever the membership does, and each time that a member is started again.
-///
-/// Written as `<term>-<index>`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(try_from = "String", into = "String")]
-pub struct MembershipId {
-    /// The term of its leader.
-    pub term: u64,
-    /// Its log index.
-    pub index: u64,
-}
-
-impl fmt::Display for MembershipId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.term, self.index)
-    }
-}
-
-impl FromStr for MembershipId {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (term, index) = text.split_once('-').unwrap_or_default();
-        let id = plain_number(term).zip(plain_number(index)).map(|(term, index)| Self { term, index });
-        id.ok_or("a membership's id is TERM-INDEX, as in 3-17")
-    }
-}
-
-impl TryFrom<String> for MembershipId {
-    type Error = &'static str;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.parse()
-    }
-}
-
-impl From<MembershipId> for String {
-    fn from(id: MembershipId) -> Self {
-        id.to_string()
-    }
-}
 
 /// A change of the membership, of who leads, or of whether locks are granted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,25 +80,6 @@ pub struct MemberRequest {
     /// Do it although the quorum would be lost, or old holders may still be running: the id of the cluster, so that
     /// nobody forces the wrong one.
     pub force: Option<ClusterId>,
-}
-
-/// What a node still lacks of the leader's log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(inline)]
-#[non_exhaustive]
-pub struct ToGo {
-    /// The number of missing log entries.
-    pub entries: u64,
-    /// The size of the missing entries in bytes, estimated from the average size of a log entry.
-    pub bytes: u64,
-}
-
-impl ToGo {
-    /// This many entries, of this size.
-    #[must_use]
-    pub fn new(entries: u64, bytes: u64) -> Self {
-        Self { entries, bytes }
-    }
 }
 
 /// The change has taken effect, now or before.
@@ -417,11 +356,6 @@ fn request(change: MemberChange, wait_ms: Option<u64>, force: Option<&str>) -> R
     let wait_ms = at_most(WAIT_MS_MAX, wait_ms).ok_or(Fault::Field("wait_ms"))?;
     let force = force.map(|id| id.to_ascii_lowercase().parse()).transpose().map_err(|_| Fault::Field("force"))?;
     Ok(MemberRequest { change, if_match: None, wait_ms, force })
-}
-
-/// Reads a number in digits alone, without a sign.
-fn plain_number<T: FromStr>(text: &str) -> Option<T> {
-    text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
 fn node_id(id: NodeId) -> Option<NodeId> {

@@ -8,9 +8,9 @@ use lockstead_core::{Fence, LockKey};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::fault::Fault;
 use crate::jobs::PauseBody;
 use crate::locks::{lock, reason, rfc3339};
-use crate::read::Fault;
 
 /// The longest pause that ends by itself, in milliseconds: ten years.
 pub(crate) const PAUSE_MS_MAX: u64 = 3_650 * 86_400_000;

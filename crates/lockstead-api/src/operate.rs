@@ -6,11 +6,11 @@ use lockstead_core::{Break, Broken, Fence, LockKey, WaitedFor};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::fault::Fault;
 use crate::holders::names_of;
 use crate::insight::Blocker;
 use crate::jobs::PauseBody;
 use crate::locks::{lock, reason};
-use crate::read::Fault;
 
 /// Breaks a lock: its holder can't renew it any more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -11,6 +11,7 @@ use serde_path_to_error::Segment;
 
 use crate::batch::OPERATIONS;
 use crate::error::{ErrorBody, ErrorCode};
+use crate::fault::Fault;
 use crate::members::ADDRESS;
 use crate::notes::PAUSE_MS_MAX;
 use crate::{
@@ -18,32 +19,6 @@ use crate::{
 };
 
 const SEND_THE_TOKEN: &str = "send the grant's token, the string in the field `token` of the acquire's response";
-
-/// The reason why a check refuses a body. [`parse`] turns it into an error.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the message of each rule says what it is")]
-pub enum Fault {
-    /// This field has a value that it may never have.
-    Field(&'static str),
-    Conflict {
-        field: &'static str,
-        other: &'static str,
-    },
-    NamesTooLarge(&'static str),
-    NoName,
-    NoSchedule,
-    NoScopes,
-    LongWaitForNames,
-    WaitInBatch,
-    UnlessDoneOfSharedLock,
-    ScheduleWithOtherTerms,
-    SequenceOfManyNames,
-    ExitCodeOfSuccess,
-    ContinuedWithoutId,
-    TtlWithoutStep,
-    UseNumberWithoutRelease,
-    SeveralStepChanges,
-}
 
 /// Reads a body, and has `check` make of it what the server works with. An empty body counts as `{}`, and `null` as a
 /// missing field. `ttl_ms_max` is the longest TTL that the server grants.

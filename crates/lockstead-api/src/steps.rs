@@ -5,8 +5,8 @@ use lockstead_core::{Fence, LockKey, OwnerName, StepChange, StepId, StepReport, 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::fault::Fault;
 use crate::locks::{Secret, at_most, lock, owner};
-use crate::read::Fault;
 
 /// Changes an owner's hold. Give at most one of `begin`, `renew`, `end` and `release`. Without any, the call only reports the
 /// hold.

@@ -134,6 +134,7 @@ fn no_more_than_three_files_need_each_other() {
     check("crates/lockstead-server/src", 40);
     check("crates/lockstead-client/src", 200);
     check("crates/lockstead-core/src", 200);
+    check("crates/lockstead-api/src", 40);
 }
 
 /// `least`: so many needs are to be found, or the check sees nothing.
