@@ -7,8 +7,8 @@ use lockstead_core::{Limits, Ttl};
 use lockstead_raft::Tls;
 use rustix::process::{Resource, getrlimit};
 
-use crate::gate::Issuers;
-use crate::metrics::LogLines;
+use crate::issuers::Issuers;
+use crate::log_lines::LogLines;
 
 pub(crate) const CONNECTIONS_MAX_DEFAULT: usize = 10_000;
 /// Half of the file descriptors, but no more than this, are reserved for the log, the peers and other files.

@@ -2,11 +2,11 @@
 //!
 //! [`serve()`] wires these folders together:
 //! - `net` limits and opens client connections, for both protocols.
-//! - `gate` decides who may do what, for both protocols.
+//! - `gate` decides who may do what, for both protocols. `issuers` verifies JWTs for it.
 //! - `http` is the HTTP server. The API, Terraform's state locks and the web page are in `http/routes`.
 //! - `redis` is the Redis server.
 //! - `jobs` computes the periods of scheduled jobs.
-//! - `metrics` has all that `/metrics` shows.
+//! - `metrics` has all that `/metrics` shows, and `log_lines` counts the lines that the process could not log.
 //! - `pager` limits the CPU time of long responses, and `unsent` their memory, for both protocols.
 //!
 //! Both servers use the node through the traits in `node`. `outcome` and `refused` turn its replies into the API's
@@ -27,7 +27,9 @@ mod claim;
 mod config;
 mod gate;
 mod http;
+mod issuers;
 mod jobs;
+mod log_lines;
 mod metrics;
 mod net;
 mod node;
@@ -41,10 +43,11 @@ mod sim;
 mod unsent;
 
 pub use config::ServerConfig;
-pub use gate::{IssuerEntry, Issuers, fetch};
 pub use http::serve_while_starting;
+pub use issuers::{IssuerEntry, Issuers, fetch};
 pub use jobs::timetable;
-pub use metrics::{LogLines, memory_warning, near_expiry};
+pub use log_lines::LogLines;
+pub use metrics::{memory_warning, near_expiry};
 pub use node::{Admin, Locks, Node};
 #[doc(hidden)]
 pub use redis::settle_swap;

@@ -1,4 +1,4 @@
-//! The rooms of lockstead-raft and of lockstead-client: which may name which, and which may reach for the machine.
+//! The rooms of the raft, client and server crates: which may name which, and which may reach for the machine.
 
 use std::collections::BTreeSet;
 
@@ -6,6 +6,7 @@ use crate::policy::{code_lines, read, root, sources};
 
 const RAFT: &str = "crates/lockstead-raft/src";
 const CLIENT: &str = "crates/lockstead-client/src";
+const SERVER: &str = "crates/lockstead-server/src";
 
 /// The loose files, the rooms and their parts, from the bottom up. Each names only those before it.
 const ROOMS: &[&str] = &[
@@ -56,6 +57,28 @@ const CLIENT_ROOMS: &[&str] = &[
     "jobs",
     "watch",
     "admin",
+];
+
+/// The same for the server.
+const SERVER_ROOMS: &[&str] = &[
+    "claim",
+    "notes",
+    "refused",
+    "node",
+    "unsent",
+    "pager",
+    "issuers",
+    "log_lines",
+    "config",
+    "net",
+    "jobs",
+    "outcome",
+    "metrics",
+    "gate",
+    "redis",
+    "http",
+    "serve",
+    "sim",
 ];
 
 /// Calls that go past the host. The order of a hash map differs from run to run, so it is entropy too.
@@ -164,6 +187,7 @@ fn paths_in<'a>(line: &'a str, module: &[&'a str]) -> Vec<Vec<&'a str>> {
 #[test]
 fn a_room_names_only_the_rooms_below_it() {
     assert_eq!(upwards(CLIENT, CLIENT_ROOMS), [].into());
+    assert_eq!(upwards(SERVER, SERVER_ROOMS), [].into());
     // The host hands out the log's storage, whose interface is written in the terms of the store.
     assert_eq!(upwards(RAFT, ROOMS), ["host/mod.rs names storage/store".to_owned()].into());
 }

@@ -1,13 +1,11 @@
 //! Access control for all protocols: who the caller is, what it may do, and whether it may wait.
 //!
 //! The protocols ask the [`Gate`]. It also begins their `audit` lines, keeps the `waiting_room`, and measures the `load`.
-//! `issuers` verifies JWTs.
 //!
 //! A node without TLS trusts every caller. The gate does not decide whether a key may take or renew a lock. The leader
 //! checks that together with the request itself, so that nothing is granted or renewed after a key was revoked.
 
 mod audit;
-mod issuers;
 mod load;
 mod rate_limit;
 mod renewal_load;
@@ -27,14 +25,13 @@ use tracing::warn;
 
 use self::audit::AuditLine;
 pub(crate) use self::audit::AuditObject;
-pub(crate) use self::issuers::Jwt;
-pub use self::issuers::{IssuerEntry, Issuers, fetch};
 use self::load::Load;
 use self::rate_limit::RateLimit;
 use self::renewal_load::{RenewalLoad, Totals};
 pub(crate) use self::waiting_room::WaitPermit;
 use self::waiting_room::WaitingRoom;
 use crate::config::{ServerConfig, waits_max};
+use crate::issuers::{Issuers, Jwt};
 use crate::metrics::Metrics;
 use crate::net::{Sender, Workers};
 use crate::node::{Admin, Locks};

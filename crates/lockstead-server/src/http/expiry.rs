@@ -10,7 +10,7 @@ use axum::extract::Request;
 use lockstead_api::ErrorBody;
 use lockstead_core::{Op, Proof, Renew, StepChange};
 
-use crate::gate::Jwt;
+use crate::issuers::Jwt;
 use crate::node::Locks;
 
 /// No wait is made shorter than this, which is the length of a client's poll. A client that got its 401 in the middle of a

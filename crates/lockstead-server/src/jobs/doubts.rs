@@ -53,7 +53,7 @@ fn nth_weekday(fields: &[&str]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::timetable::Timetable;
+    use crate::jobs::timetable::Timetable;
 
     fn warnings(expression: &str) -> Vec<String> {
         Timetable::new(expression, "UTC").unwrap_or_else(|error| panic!("{expression}: {error}")).warnings()

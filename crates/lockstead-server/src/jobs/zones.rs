@@ -105,7 +105,7 @@ fn changes_in_a_year(zone: &TimeZone, from: Timestamp) -> impl Iterator<Item = T
 mod tests {
     use lockstead_core::WallTime;
 
-    use crate::timetable::{ScheduleError, Timetable};
+    use crate::jobs::timetable::{ScheduleError, Timetable};
 
     fn zone(guess: &str, rule: &str) -> Result<(String, usize), ScheduleError> {
         let timetable = Timetable::on_host("@daily", guess, Some(rule), WallTime(1_798_000_000_000))?;

@@ -7,7 +7,7 @@ use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 
-use crate::gate::Issuers;
+use crate::issuers::Issuers;
 
 impl Collector for Issuers {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {

@@ -1,6 +1,6 @@
 //! The metrics that `GET /metrics` shows, and their registry.
 //!
-//! `requests` counts the responses of both protocols, and `log_lines` the lines that the process could not log.
+//! `requests` counts the responses of both protocols.
 //! `cluster`, `jobs` and `issuers` are gauges that are read from the node at each scrape. `process`, `disk` and `memory` ask the
 //! operating system. `outlook` finds what will break next, for `cluster` and for the node's status. `sizing` checks the
 //! limits on locks against the memory limit.
@@ -12,7 +12,6 @@ mod cluster;
 mod disk;
 mod issuers;
 mod jobs;
-mod log_lines;
 mod memory;
 mod outlook;
 mod process;
@@ -31,7 +30,6 @@ use tokio::task::spawn_blocking;
 use self::cluster::ClusterMetrics;
 use self::disk::DiskMetrics;
 use self::jobs::JobMetrics;
-pub use self::log_lines::LogLines;
 use self::outlook::Sources;
 pub use self::outlook::near_expiry;
 use self::process::ProcessMetrics;

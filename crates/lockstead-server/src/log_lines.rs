@@ -14,7 +14,7 @@ pub struct LogLines {
 }
 
 impl LogLines {
-    pub(super) fn register(&self, registry: &mut Registry) {
+    pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register("log_lines_lost", "Log lines that could not be written", self.lost.clone());
         let text = "Log lines that are not written yet, because nobody reads them";
         registry.register_with_unit("log_lines_waiting", text, Unit::Bytes, self.waiting_bytes.clone());
