@@ -6,7 +6,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
@@ -62,6 +61,11 @@ impl Certs {
         spoken_at.insert(address, Arc::clone(&self.admin));
     }
 
+    /// How the administrator talks to nodes.
+    pub fn admin(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.admin)
+    }
+
     /// How those talk to nodes who have no certificate.
     pub fn stranger(&self) -> Arc<ClientConfig> {
         Arc::clone(&self.stranger)
@@ -77,8 +81,8 @@ fn config(dir: &Path, own: Option<&str>) -> io::Result<ClientConfig> {
     let mut roots = RootCertStore::empty();
     let ca = CertificateDer::from_pem_file(dir.join("ca.pem")).map_err(io::Error::other)?;
     roots.add(ca).map_err(io::Error::other)?;
-    #[expect(deprecated, reason = "the same as in the product")]
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    #[expect(deprecated, reason = "see ADR 11")]
+    let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let config = config.with_safe_default_protocol_versions().map_err(io::Error::other)?.with_root_certificates(roots);
     let Some(own) = own else { return Ok(config.with_no_client_auth()) };
     let certificate = CertificateDer::from_pem_file(dir.join(own)).map_err(io::Error::other)?;

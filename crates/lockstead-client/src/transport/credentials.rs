@@ -11,8 +11,7 @@ use lockstead_api::{JWT_BYTES_MAX, JWT_PREFIX, KEY_PREFIX, Secret};
 use lockstead_core::saved_text;
 use rustls::client::{WantsClientCert, verify_server_name};
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring;
-use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
+use rustls::crypto::ring::{self, kx_group};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::ParsedCertificate;
@@ -201,11 +200,12 @@ fn is_key(text: &str) -> bool {
 }
 
 /// What trusts these CAs. Its keys are exchanged as nodes like it, without a question back.
-#[expect(deprecated, reason = "ring needs no more than a C compiler: see ADR 11")]
+#[expect(deprecated, reason = "see ADR 11")]
 pub(crate) fn tls(roots: RootCertStore) -> ConfigBuilder<rustls::ClientConfig, WantsClientCert> {
-    let provider = CryptoProvider { kx_groups: vec![X25519, SECP256R1], ..ring::default_provider() };
+    let provider =
+        CryptoProvider { kx_groups: vec![kx_group::X25519, kx_group::SECP256R1], ..ring::default_provider() };
     let config = rustls::ClientConfig::builder_with_provider(Arc::new(provider));
-    let config = config.with_protocol_versions(&[&TLS13]).expect("ring has the ciphers of TLS 1.3");
+    let config = config.with_protocol_versions(&[&TLS13]).expect("the provider has the ciphers of TLS 1.3");
     config.with_root_certificates(roots)
 }
 

@@ -38,13 +38,13 @@ pub async fn fetch(url: &str, bearer: Option<&str>, ca_file: Option<&Path>) -> R
     }
 }
 
-#[expect(deprecated, reason = "ring needs no more than a C compiler: see ADR 11")]
 async fn get(url: &str, bearer: Option<&str>, ca_file: Option<&Path>) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
     if !is_https(url) {
         return Err("the URL is not an https:// URL".into());
     }
     let ca_file = ca_file.map(Path::to_owned);
     let roots = spawn_blocking(move || roots(ca_file.as_deref())).await??;
+    #[expect(deprecated, reason = "see ADR 11")]
     let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let tls = tls.with_safe_default_protocol_versions()?.with_root_certificates(roots).with_no_client_auth();
     let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_only().enable_http1().build();

@@ -3,15 +3,13 @@
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::sync::Arc;
 
 use lockstead_chaos::cluster::Links;
 use lockstead_chaos::cluster::node::Launch;
 use lockstead_chaos::http::{Answer, Conn, request_with};
+use lockstead_chaos::tls::Certs;
 use lockstead_core::Level;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConnection, StreamOwned};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -24,14 +22,8 @@ use crate::harness::ports::free_address;
 struct Restarted {
     nodes: Vec<Node>,
     /// Set if the release had TLS.
-    tls: Option<Tls>,
+    tls: Option<Certs>,
     home: TempDir,
-}
-
-struct Tls {
-    administrator: Arc<ClientConfig>,
-    /// For requests with an API key, because a certificate takes precedence.
-    without_certificate: Arc<ClientConfig>,
 }
 
 #[test]
@@ -141,7 +133,7 @@ impl Restarted {
             node.add_args(&more);
             node.start();
         }
-        let cluster = Self { nodes, tls: certs.as_deref().map(Tls::of), home };
+        let cluster = Self { nodes, tls: certs.map(|dir| Certs::read(dir).unwrap()), home };
         for node in &cluster.nodes {
             cluster.ask(node, "GET", "/readyz", &Value::Null);
         }
@@ -169,7 +161,7 @@ impl Restarted {
         let address = output.rsplit_once("Redis clients on ").unwrap().1.split_whitespace().next().unwrap();
         let socket = TcpStream::connect(address).unwrap();
         socket.set_read_timeout(Some(secs(40))).unwrap();
-        let config = self.tls.as_ref().unwrap().administrator.clone();
+        let config = self.tls.as_ref().unwrap().admin();
         let tls = ClientConnection::new(config, "127.0.0.1".try_into().unwrap()).unwrap();
         let (mut stream, mut replies) = (StreamOwned::new(tls, socket), Vec::new());
         for words in [&json!(["AUTH", key]), command, &json!(["QUIT"])].map(|words| words.as_array().unwrap()) {
@@ -196,8 +188,9 @@ impl Restarted {
         eventually("a response", secs(120), || {
             assert!(now() < give_up, "no response to {path}: {}", node.output());
             let connection = match &self.tls {
-                Some(tls) if key.is_some() => Conn::open_tls(node.api_address, tls.without_certificate.clone()),
-                Some(tls) => Conn::open_tls(node.api_address, tls.administrator.clone()),
+                // A certificate would take precedence over the key.
+                Some(tls) if key.is_some() => Conn::open_tls(node.api_address, tls.stranger()),
+                Some(tls) => Conn::open_tls(node.api_address, tls.admin()),
                 None => Conn::open(node.api_address),
             };
             connection.ok()?.call(&bytes, secs(40)).ok().filter(|answer| answer.status != 503)
@@ -223,18 +216,5 @@ fn replace_if_expired(release: Release, certs: &Path) {
     if !release.recorded_at().elapsed().is_ok_and(|age| age < secs(5 * 364 * 86_400)) {
         std::fs::remove_dir_all(certs).unwrap();
         run(&[], &["cert", "new", certs.to_str().unwrap(), "--node", "127.0.0.1"]).must_exit(0);
-    }
-}
-
-impl Tls {
-    fn of(certs: &Path) -> Self {
-        let (admin, mut roots) = (certs.join("admin.pem"), RootCertStore::empty());
-        roots.add(CertificateDer::from_pem_file(certs.join("ca.pem")).unwrap()).unwrap();
-        let (certificate, key) = (CertificateDer::from_pem_file(&admin), PrivateKeyDer::from_pem_file(&admin));
-        #[expect(deprecated, reason = "the same as in the product")]
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-        let config = config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
-        let administrator = config.clone().with_client_auth_cert(vec![certificate.unwrap()], key.unwrap()).unwrap();
-        Self { administrator: Arc::new(administrator), without_certificate: Arc::new(config.with_no_client_auth()) }
     }
 }

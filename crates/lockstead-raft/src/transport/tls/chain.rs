@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
-use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::{self, kx_group};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
@@ -167,7 +167,7 @@ pub(super) fn date(unix_s: u64) -> String {
 }
 
 /// Its own first choice for the exchange of keys, P-384, costs ten times as much.
-#[expect(deprecated, reason = "ring needs no more than a C compiler: see ADR 11")]
+#[expect(deprecated, reason = "see ADR 11")]
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider { kx_groups: vec![X25519, SECP256R1], ..ring::default_provider() })
+    Arc::new(CryptoProvider { kx_groups: vec![kx_group::X25519, kx_group::SECP256R1], ..ring::default_provider() })
 }
