@@ -187,11 +187,9 @@ def steps():
     [
         (steps, {}, "generator"),
         ("module:function", {}, "must be a function"),
-        (print, {"lock_name": None}, "pass a lock_name.*lock_name='jobs/print'"),
-        (functools.partial(print), {"lock_name": None}, "pass lock_name"),
+        (print, {"lock_name": None}, "lock_name must be a string"),
         (lambda: None, {"args": [1]}, "positional arguments"),
         (print, {"args": "ab"}, "args must be a list"),
-        (print, {"lock_name": 7}, "lock_name must be a string"),
         (print, {"overdue_after": "1h"}, "overdue_after"),
         (print, {"client": "http://node"}, "client must be"),
         (print, {"max_instances": 2}, "sets max_instances itself"),
@@ -202,6 +200,11 @@ def test_wrong_options_are_refused_when_the_job_is_added(job, options, words) ->
     with pytest.raises((TypeError, ValueError), match=words):
         add_job_on_one_host(scheduler, job, YEARLY, **{"lock_name": "any"} | options)
     assert scheduler.get_jobs() == []
+
+
+def test_run_on_one_host_needs_a_lock_name_for_a_job_without_a_name() -> None:
+    with pytest.raises(ValueError, match="pass lock_name"):
+        run_on_one_host(functools.partial(print), 600)
 
 
 @pytest.mark.parametrize("is_started", [False, True])
