@@ -232,7 +232,7 @@ while (true) {
         if ($error instanceof HeldException) {
             $said['fences'] = array_column($error->holders, 'fence');
             $said['name'] = $error->name;
-            $said['paused'] = $error->paused ?? null;
+            $said['paused'] = $error->paused;
             $said['period'] = $error->period?->format(DATE_RFC3339);
             $said['holder_period'] = $error->holderPeriod?->format(DATE_RFC3339);
         }

@@ -244,7 +244,7 @@ async def answer_to(request: dict[str, Any], client: Any, locks: dict[str, Any],
         if isinstance(error, lockstead.Held):
             answer["fences"] = [holder["fence"] for holder in error.holders]
             answer["name"] = error.name
-            answer.update(period=error.period, holder_period=error.holder_period, paused=vars(error).get("paused"))
+            answer.update(period=error.period, holder_period=error.holder_period, paused=error.paused)
         if isinstance(error, lockstead.AlreadyDone):
             answer.update(already_done=True, success_fence=error.last_success["fence"])
         return answer

@@ -93,8 +93,7 @@ class Conformance
 
   def held(error)
     answer = { error: 'held', message: error.message, name: error.name, fences: fences(error.holders),
-               period: error.period&.iso8601(3), holder_period: error.holder_period&.iso8601(3) }
-    answer[:paused] = error.paused if error.respond_to?(:paused)
+               period: error.period&.iso8601(3), holder_period: error.holder_period&.iso8601(3), paused: error.paused }
     return answer unless error.is_a?(Lockstead::AlreadyDone)
 
     answer.update(already_done: true, success_fence: error.last_success&.fetch(:fence))

@@ -68,7 +68,7 @@ final class ConformanceDriver {
     }
   }
 
-  /** It uses only the JDK, because this driver is also built against earlier releases. */
+  /** It uses only the JDK, because this driver is also built against the last release. */
   private static SSLContext trusting(Path ca) throws Exception {
     KeyStore store = KeyStore.getInstance("PKCS12");
     store.load(null, null);
@@ -115,7 +115,7 @@ final class ConformanceDriver {
           "fences", fences(e.lock()),
           "period", text(e.period()),
           "holder_period", text(e.holderPeriod()),
-          "paused", pauseOf(e),
+          "paused", text(e.paused()),
           "already_done", e.isAlreadyDone(),
           "success_fence", fence(e.lastSuccess()));
     } catch (NotHolderException e) {
@@ -124,17 +124,6 @@ final class ConformanceDriver {
       return Map.of("error", "unavailable", "message", e.getMessage());
     } catch (RefusedException | IllegalArgumentException | DateTimeException e) {
       return Map.of("error", "refused", "message", e.getMessage());
-    }
-  }
-
-  /**
-   * By reflection, because this driver also runs with the last release, which may lack the method.
-   */
-  private static Object pauseOf(HeldException held) {
-    try {
-      return text((Optional<?>) HeldException.class.getMethod("paused").invoke(held));
-    } catch (ReflectiveOperationException e) {
-      return text(Optional.empty());
     }
   }
 
