@@ -7,48 +7,48 @@ meet: a pair, and what its factors need. Each row takes on as many open demands 
 import random
 from itertools import combinations, product
 
-from tests.system.combinations.factors import ALL_NEED, GROUPS, IMPOSSIBLE, NEEDS, REFUSED, among, meets
+from tests.system.combinations.factors import ALL_NEED, FACTORS, GROUPS, IMPOSSIBLE, NEEDS, REFUSED, among, meets
 
 
-def running_rows(factors, seed):
+def running_rows(seed):
     """Rows that exec accepts. They have every pair that can run, unmasked."""
     chance, rows = random.Random(seed), []
-    unmet = [demand for values in tuples(factors, GROUPS) for demand in demands_of(factors, values)]
+    unmet = [demand for values in tuples(GROUPS) for demand in demands_of(values)]
     while unmet:
         chance.shuffle(unmet)
-        draft = blank(factors)
+        draft = blank()
         for demand in unmet:
             draft = narrow(draft, demand) or draft
-        rows.append(finish(draft, {factor: chance.sample(values, len(values)) for factor, values in factors.items()}))
+        rows.append(finish(draft, {factor: chance.sample(values, len(values)) for factor, values in FACTORS.items()}))
         assert meets(rows[-1], unmet[0]), f"no row can meet {unmet[0]}"
         unmet = [demand for demand in unmet if not meets(rows[-1], demand)]
     assert not any(meets(row, pair) for row in rows for pair in REFUSED + IMPOSSIBLE)
     return rows
 
 
-def refused_rows(factors, running):
+def refused_rows(running):
     """Rows for each pair that no running row has. They are plain otherwise, so that no other refusal hides this one."""
     covered = {pair for row in running for pair in combinations(row.items(), 2)}
     rows = []
-    for pair in tuples(factors):
+    for pair in tuples():
         conditions = [among(*value) for value in pair]
-        if pair in covered or not (draft := narrow(blank(factors), conditions, IMPOSSIBLE)):
+        if pair in covered or not (draft := narrow(blank(), conditions, IMPOSSIBLE)):
             continue
-        assert not narrow(blank(factors), conditions), f"{pair} can run, but is in no row"
-        if (row := finish(draft, factors, IMPOSSIBLE)) not in rows:
+        assert not narrow(blank(), conditions), f"{pair} can run, but is in no row"
+        if (row := finish(draft, FACTORS, IMPOSSIBLE)) not in rows:
             rows.append(row)
     return rows
 
 
-def tuples(factors, groups=()):
-    for group in [*combinations(factors, 2), *groups]:
-        yield from product(*([(factor, value) for value in factors[factor]] for factor in group))
+def tuples(groups=()):
+    for group in [*combinations(FACTORS, 2), *groups]:
+        yield from product(*([(factor, value) for value in FACTORS[factor]] for factor in group))
 
 
-def demands_of(factors, values):
+def demands_of(values):
     """If the factors' needs contradict each other, each factor gets a demand in which its own needs win."""
     conditions, demands = [among(*value) for value in values], []
-    if not (start := narrow(blank(factors), conditions)):
+    if not (start := narrow(blank(), conditions)):
         return []
     needs = [NEEDS[factor] for factor, value in values if value and factor in NEEDS]
     for first in needs or [[]]:
@@ -62,8 +62,8 @@ def demands_of(factors, values):
     return demands
 
 
-def blank(factors):
-    return {factor: frozenset(values) for factor, values in factors.items()}
+def blank():
+    return {factor: frozenset(values) for factor, values in FACTORS.items()}
 
 
 def narrow(draft, conditions, excluded=REFUSED + IMPOSSIBLE):

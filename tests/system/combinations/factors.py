@@ -41,8 +41,6 @@ OPTIONS = {
     "timeout": (None, "30s"),
     "exact": (None, "on"),
 }
-# Release 0.3.0 lacks these. The test also runs on it, to show that it finds that release's faults.
-NEWER_OPTIONS = {"leave", "file", "sequence", "newest", "owner", "exact"}
 SCHEDULE_OPTIONS = ("zone", "catch-up", "start-within", "overdue-after")
 
 # The data of these can be read only once. That of a late pipe arrives after the command has started.

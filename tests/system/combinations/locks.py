@@ -73,8 +73,7 @@ class FileLocks:
                 fcntl.flock(file, fcntl.LOCK_UN)
 
     def has_waiter(self):
-        """Release 0.3.0 has no queue, but the first try of any version creates the guard file."""
-        return (self.folder / f".{self.path_of(self.names[0]).name}.guard").exists()
+        return (self.folder / f".{self.path_of(self.names[0]).name}.queue").exists()
 
     def is_held(self, name, _fence=None):
         try:

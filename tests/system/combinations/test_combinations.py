@@ -22,7 +22,7 @@ import pytest
 from tests.support.cluster import Cluster
 from tests.support.product import ROOT
 from tests.system.combinations.covering import refused_rows, running_rows
-from tests.system.combinations.factors import FACTORS, NEWER_OPTIONS, OPTIONS, STOPPED, format_row, parse_row
+from tests.system.combinations.factors import OPTIONS, STOPPED, format_row, parse_row
 from tests.system.combinations.launch import Launch, acquire_for_owner
 from tests.system.combinations.locks import ClusterLocks, FileLocks, PathLocks
 from tests.system.combinations.plan import holds_several, is_refused, runs_due
@@ -57,7 +57,12 @@ class Site:
 
 
 def test_every_option_of_exec_is_a_factor(program):
-    factors_of(program)
+    text = subprocess.check_output([program, "exec", "--help"], text=True)
+    offered = set(re.findall(r"^ {2,6}(?:-\w, )?--([\w-]+)", text, re.MULTILINE)) - {"help"}
+    if unknown := offered - OPTIONS.keys():
+        pytest.fail(f"exec has new options: add {sorted(unknown)} to {SUITE}/factors.py")
+    if missing := OPTIONS.keys() - offered:
+        pytest.fail(f"exec lacks options: remove {sorted(missing)} from {SUITE}/factors.py")
 
 
 @pytest.mark.full
@@ -65,10 +70,9 @@ def test_exec_keeps_its_rules_with_every_pair_of_factors(program, monkeypatch):
     for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
         monkeypatch.delenv(name)
 
-    factors = factors_of(program)
     seed = int(os.environ.get("LOCKSTEAD_TEST_SEED") or 1)
     only_row = os.environ.get("LOCKSTEAD_TEST_ROW")
-    rows = draw(factors, seed) if only_row is None else [parse_row(only_row)]
+    rows = draw(seed) if only_row is None else [parse_row(only_row)]
     failures = []
     with ExitStack() as stack:
         site, pool = Site(program, stack), ThreadPoolExecutor(ROWS_AT_ONCE)
@@ -84,23 +88,9 @@ def test_exec_keeps_its_rules_with_every_pair_of_factors(program, monkeypatch):
         pytest.fail(f"{len(failures)} of {len(rows)} rows failed", pytrace=False)
 
 
-def factors_of(binary):
-    """The factors for this program. Fails unless the test knows exactly the options in its help."""
-    text = subprocess.check_output([binary, "exec", "--help"], text=True)
-    offered = set(re.findall(r"^ {2,6}(?:-\w, )?--([\w-]+)", text, re.MULTILINE)) - {"help"}
-    if unknown := offered - OPTIONS.keys():
-        pytest.fail(f"exec has new options: add {sorted(unknown)} to {SUITE}/factors.py")
-    missing = OPTIONS.keys() - offered
-    if missing - NEWER_OPTIONS:
-        pytest.fail(f"exec lacks options: remove {sorted(missing - NEWER_OPTIONS)} from {SUITE}/factors.py")
-    if missing:
-        print(f"combinations: not tested, because this program lacks them: {sorted(missing)}")
-    return FACTORS | dict.fromkeys(missing | ({"obstacle"} if "sequence" in missing else set()), (None,))
-
-
-def draw(factors, seed):
-    running = running_rows(factors, seed)
-    refused = refused_rows(factors, running)
+def draw(seed):
+    running = running_rows(seed)
+    refused = refused_rows(running)
     print(f"combinations: seed {seed} draws {len(running)} valid rows and {len(refused)} with a wrong pair", flush=True)
     # The slowest rows go first.
     return sorted(running + refused, key=lambda row: (row["ending"] in STOPPED, runs_due(row)), reverse=True)
