@@ -2,7 +2,6 @@ package lockstead
 
 import (
 	"errors"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -78,45 +77,5 @@ func TestOnlyAGuessedZoneComesWithItsRule(t *testing.T) {
 				t.Errorf("got %+v and %v, want %+v", got, err, test.want)
 			}
 		})
-	}
-}
-
-func refusedField(field string) (int, string) {
-	return http.StatusBadRequest, `{"error":{"code":"invalid_field","message":"no","field":"` + field + `"}}`
-}
-
-func TestRequestIsRepeatedWithoutARuleThatTheNodeRefuses(t *testing.T) {
-	tokyoContainer.pretend(t)
-	client, requests := oneNode(t, func(r asked) (int, string) {
-		if r.body.ZoneRule != "" {
-			return refusedField("zone_rule")
-		}
-		return http.StatusOK, strings.TrimSuffix(granted(30_000), "}") + `,"next_period":"2030-01-01T00:00:00Z"}`
-	})
-	check := func(err error) {
-		t.Helper()
-		if err != nil || len(requests) != 2 {
-			t.Fatalf("got %v after %d requests", err, len(requests))
-		}
-		first, second := (<-requests).body, (<-requests).body
-		if first.ZoneRule != "JST-9" || second.Zone != "Etc/UTC" || second.RequestID != first.RequestID || second.At != first.At {
-			t.Errorf("sent %+v, and then %+v", first, second)
-		}
-	}
-	_, err := client.DeclareJob(t.Context(), "a", "@daily", "", 0)
-	check(err)
-	lock, err := client.With(Terms{Schedule: "@daily"}).Lock(t.Context(), "a", Options{Wait: Forever})
-	check(err)
-	_ = lock.Release()
-}
-
-func TestRequestIsRepeatedOnlyOnceAndOnlyForTheRule(t *testing.T) {
-	tokyoContainer.pretend(t)
-	for field, want := range map[string]int{"zone_rule": 2, "zone": 1} {
-		client, requests := oneNode(t, func(asked) (int, string) { return refusedField(field) })
-		_, err := client.With(Terms{Schedule: "@daily"}).Lock(t.Context(), "a", Options{})
-		if !errors.Is(err, ErrRefused) || len(requests) != want {
-			t.Errorf("%s: got %v after %d requests", field, err, len(requests))
-		}
 	}
 }

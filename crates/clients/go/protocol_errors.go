@@ -47,8 +47,7 @@ type Error struct {
 	stranger      bool          // ErrUnavailable: what answers there is no node
 	isLocal       bool          // ErrUnavailable: this process lacks file descriptors, which says nothing about the node
 	misconfigured bool          // ErrUnavailable: the scheme is wrong, or the certificate is not trusted
-	field         string        // ErrRefused: the field of the request that is wrong
-	max           int64         // ErrRefused: the highest value that the field may have, or 0
+	max           int64         // ErrRefused: the highest value that the refused field may have, or 0
 	useNumber     *int64        // ErrRefused: the hold's use number, if other_use has named one
 	warnings      []string      // ErrHeld: about the schedule or the zone
 }

@@ -204,29 +204,6 @@ func (s cronSchedule) appendFields(text []byte) []byte {
 	return appendStringIfAny(text, `,"zone_rule":`, s.zone.rule)
 }
 
-// hasZoneRule says whether a body has the field zone_rule.
-func hasZoneRule(body payload) bool {
-	switch body := body.(type) {
-	case *acquisition:
-		return body.job != nil && body.job.zone.rule != ""
-	case declaration:
-		return body.zone.rule != ""
-	}
-	return false
-}
-
-// withoutZoneRule returns a copy of a body that has a schedule. Other goroutines may still be sending the original.
-func withoutZoneRule(body payload) payload {
-	if job, ok := body.(declaration); ok {
-		job.zone.rule = ""
-		return job
-	}
-	asked := *body.(*acquisition)
-	job := *asked.job
-	job.zone.rule, asked.job = "", &job
-	return &asked
-}
-
 var (
 	programLabels = sync.OnceValue(func() map[string]string {
 		host, _ := os.Hostname()

@@ -114,7 +114,7 @@ func (live) isWhole() bool { return true }
 func decodeError(status int, text []byte) *Error {
 	var body struct {
 		Error struct {
-			Code, Message, Field string
+			Code, Message string
 			LockState
 			HoldOffMS    int64 `json:"hold_off_ms"`
 			RetryAfterMS int64 `json:"retry_after_ms"`
@@ -138,7 +138,7 @@ func decodeError(status int, text []byte) *Error {
 	refused := &Error{Kind: ErrRefused, Code: body.Error.Code}
 	_ = json.Unmarshal(body.Error.Max, &refused.max) // It stays 0 after an error.
 	refused.Message = unprintable.ReplaceAllString(body.Error.Message, "?")
-	refused.field, refused.warnings = body.Error.Field, body.Error.Warnings
+	refused.warnings = body.Error.Warnings
 	switch {
 	case status >= 500 || status == http.StatusRequestTimeout:
 		refused.Kind = ErrUnavailable

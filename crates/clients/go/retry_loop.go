@@ -362,12 +362,6 @@ func (l *retryLoop) settle(ctx context.Context, x *try) bool {
 		} else if mayGoOn {
 			l.begin(ctx, x.node, x.isGreeting())
 		}
-	case x.err.field == "zone_rule" && hasZoneRule(x.body):
-		// The node can't parse the rule. The request keeps its id, since another copy may have got the lock.
-		l.body = withoutZoneRule(l.body)
-		if mayGoOn {
-			l.begin(ctx, x.node, false)
-		}
 	case l.mayEndOtherUse && x.err.useNumber != nil:
 		body := l.body.(byToken)
 		body.useNumber = *x.err.useNumber

@@ -19,7 +19,9 @@ import time
 from datetime import datetime
 
 from tests.clients.conformance.answers import ACQUIRE, RELEASE
+from tests.clients.conformance.names import replace_file
 from tests.clients.conformance.registry import case, not_for
+from tests.clients.conformance.setting import Setting
 from tests.clients.conformance.terms import expect_refusals
 from tests.support.expect import FENCE, Like, above, containing, expect
 
@@ -119,6 +121,16 @@ def jobs_the_zone_is_that_of_the_host_and_a_retry_has_the_same_time(t):
     expect(t.client(TZ="Asia/Tokyo")("with", name=f"{lock}/named", work=0, schedule="@yearly"), fence=FENCE)
     expect(t.cluster.job(f"{lock}/named"), zone="Asia/Tokyo")
     expect_refusals(t, [({"schedule": "@yearly"}, "zone")], TZ="JST-9")
+
+
+@case
+@not_for("cli", because="exec checks the zone itself, before it asks a node")
+def jobs_are_refused_on_a_host_whose_zone_file_is_damaged_unless_they_name_a_zone(t: Setting) -> None:
+    """The zone's name is only a guess. Without the rule to check it, the job could get the periods of another zone."""
+    replace_file(t, "/etc/localtime", "TZif2\nnot a rule\n")
+    client = t.client(TZ=":/etc/localtime")
+    expect(client("with", name=t.lock(), work=0, schedule="@yearly"), error="refused", message=containing("zone_rule"))
+    expect(client("with", name=t.lock(), work=0, **YEARLY), fence=FENCE)
 
 
 @case

@@ -40,13 +40,7 @@ class Request {
    * @param {import("./options.js").Try} attempt
    * @param {NonNullable<import("../protocol/responses.js").Verdict["error"]>} error
    */
-  mend({ address, key, body, started }, { code, field }) {
-    if (field === "zone_rule" && body?.zone_rule) {
-      // The node can't parse the rule. The request keeps its id, since another
-      // try may have got the lock.
-      this.body = { ...this.body, zone_rule: undefined };
-      return true;
-    }
+  mend({ address, key, started }, { code }) {
     if (code === "not_found") return this.#cluster.dropPrefix(address, started);
     if (code !== "unauthenticated" && code !== "forbidden") return false;
     const other = this.#cluster.key.other(this.#refusedKeys.add(key));

@@ -6,7 +6,7 @@ import { test } from "node:test";
 
 import { Client } from "../index.js";
 import { hostZone } from "../jobs/zone.js";
-import { limit, newName, proxy, recorder, refusal } from "./support.mjs";
+import { limit, newName, recorder } from "./support.mjs";
 
 /** A zone file of version 2, without its tables. */
 const tzif = (rule) => `TZif2\0\n\0\n${rule}\n`;
@@ -107,42 +107,4 @@ test("a job follows the host's clock, not a wrong name", limit, async (t) => {
   const named = { schedule, zone: "Etc/UTC" };
   assert.equal(await client.withLock(newName(), named, hour), 3);
   assert.equal(logger.warnings.length, 2);
-});
-
-/** The bodies of the requests with a schedule that a proxy has seen. */
-function scheduled(link) {
-  const bodies = link.requests.splice(0).map(({ body }) => body);
-  return bodies.filter((body) => body.includes("schedule")).map(JSON.parse);
-}
-
-test("a rule that the node refuses is left out", limit, async (t) => {
-  pretend(t, tokyoContainer);
-  const error = { code: "invalid_field", field: "zone_rule" };
-  const link = await proxy(t, async ({ body }, forward) => {
-    if (!body.includes("zone_rule")) return forward();
-    return refusal(forward, 400, error);
-  });
-  const client = new Client(link.url);
-  for (const call of [
-    () => client.withLock(newName(), { schedule: "@daily" }, () => {}),
-    () => client.declareJob(newName(), "@daily"),
-  ]) {
-    await call();
-    const [{ zone_rule, ...rest }, ...later] = scheduled(link);
-    assert.equal(zone_rule, "JST-9");
-    assert.deepEqual(later, [rest]);
-  }
-});
-
-test("a request is repeated once, and only for the rule", limit, async (t) => {
-  pretend(t, tokyoContainer);
-  for (const [field, count] of Object.entries({ zone_rule: 2, zone: 1 })) {
-    const error = { code: "invalid_field", field };
-    const link = await proxy(t, ({ body }, forward) =>
-      body ? refusal(forward, 400, error) : forward(),
-    );
-    const lock = new Client(link.url).lock("a", { schedule: "@daily" });
-    await assert.rejects(lock, { code: "invalid_field" });
-    assert.equal(scheduled(link).length, count);
-  }
 });

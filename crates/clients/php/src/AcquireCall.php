@@ -24,8 +24,6 @@ final class AcquireCall
     private readonly ?string $holds;
     private readonly float $start;
     private readonly AcquirePolls $polls;
-    /** @var array<string, mixed> those of the terms, without `zone_rule` once a node has refused that */
-    private array $fields;
     private CleanupCancel $cancel;
     private ?Guard $guard = null;
     /** Whether the last try of the cleanup queue has finished all its tasks. */
@@ -46,7 +44,6 @@ final class AcquireCall
         $this->holds = $terms->wait > 0 ? $this->registry->callerHolds->header($cluster) : null;
         $this->start = Clock::now();
         $this->polls = new AcquirePolls($this->start, $this->start + $terms->wait);
-        $this->fields = $terms->fields();
         $this->cancel = new CleanupCancel($cluster, $cleanup, $terms);
     }
 
@@ -163,10 +160,6 @@ final class AcquireCall
             $this->polls->beginRequest($isFirst);
             $answer = $this->cancel->ask($this->request());
             $this->cancel->notePlace($answer, $this->polls->isContinued);
-            if ($answer->refuses('zone_rule') && array_key_exists('zone_rule', $this->fields)) {
-                unset($this->fields['zone_rule']);
-                continue;
-            }
             JobsWarnings::passOn($this->cluster->log, $this->terms->name, $answer);
             $asksAgain = $this->polls->goesOn || ($isFirst && $mayBlockItself);
             if ($answer->code !== 'held' || !$asksAgain) {
@@ -181,7 +174,7 @@ final class AcquireCall
     private function request(): Request
     {
         [$cluster, $claim, $selfWait, $polls] = [$this->cluster, $this->terms->claim, $this->selfWait, $this->polls];
-        $fields = $this->fields + ['request_id' => $this->cancel->requestId];
+        $fields = $this->terms->fields() + ['request_id' => $this->cancel->requestId];
         $process = $this->process;
         // A new client learns its cluster only during the call, so each try looks for this process's own holds.
         // The closure must not hold $this: a cycle would keep the call's connections open.

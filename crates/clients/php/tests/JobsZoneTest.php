@@ -78,19 +78,6 @@ final class JobsZoneTest extends TestCase
         self::assertSame(['UTC', 'UTC'], $this->zonesSent(self::CONTAINER, $code));
     }
 
-    public function testARuleThatIsRefusedIsLeftOut(): void
-    {
-        $refuse = fn (array $fields) => isset($fields['zone_rule']) ? 'zone_rule' : null;
-        $sent = $this->zonesSent('ln -s $Z/Asia/Tokyo $L', self::BOTH_CALLS, $refuse);
-        self::assertSame(['Asia/Tokyo JST-9', 'Asia/Tokyo', 'Asia/Tokyo JST-9', 'Asia/Tokyo'], $sent);
-    }
-
-    public function testOnlyARefusalOfTheRuleIsRepeatedAndOnlyOnce(): void
-    {
-        self::assertCount(1, $this->zonesSent(self::CONTAINER, self::BOTH_CALLS, fn () => 'zone'));
-        self::assertCount(2, $this->zonesSent(self::CONTAINER, self::BOTH_CALLS, fn () => 'zone_rule'));
-    }
-
     public function testWindowsIsAskedThroughIntlAndNeverTakenForUtc(): void
     {
         $windows = 'define("Lockstead\\\\PHP_OS_FAMILY", "Windows");';
@@ -140,27 +127,19 @@ final class JobsZoneTest extends TestCase
         return new Program($options, $this->name, $code, $environment, $under);
     }
 
-    /**
-     * The zone and rule of each request.
-     *
-     * @param (callable(array): ?string)|null $refuse names the field of a request that the node is to refuse
-     */
-    private function zonesSent(string $setup, string $code, ?callable $refuse = null): array
+    /** The zone and rule of each request. */
+    private function zonesSent(string $setup, string $code): array
     {
         [$proxy, $sent] = [new Proxy(), []];
-        $change = function (string $request, string $answer) use (&$sent, $refuse): string {
+        $note = function (string $request, string $answer) use (&$sent): string {
             $fields = json_decode(explode("\r\n\r\n", $request)[1], true);
-            if (!isset($fields['schedule'])) {
-                return $answer;
+            if (isset($fields['schedule'])) {
+                // A slow answer makes the client send a copy.
+                $sent[strtok($request, "\r")] = trim("$fields[zone] " . ($fields['zone_rule'] ?? ''));
             }
-            // A slow answer makes the client send a copy.
-            $key = strtok($request, "\r") . ($fields['zone_rule'] ?? '');
-            $sent[$key] = trim("$fields[zone] " . ($fields['zone_rule'] ?? ''));
-            $field = $refuse === null ? null : $refuse($fields);
-            $error = ['code' => 'invalid_field', 'message' => 'no', 'field' => $field];
-            return $field === null ? $answer : Proxy::rewrite($answer, 400, ['error' => $error]);
+            return $answer;
         };
-        $proxy->serve($this->onHost($setup, $code, [], ['LOCKSTEAD_ENDPOINTS' => $proxy->url]), $change);
+        $proxy->serve($this->onHost($setup, $code, [], ['LOCKSTEAD_ENDPOINTS' => $proxy->url]), $note);
         return array_values($sent);
     }
 }

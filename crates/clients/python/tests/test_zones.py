@@ -4,7 +4,6 @@ import sys
 from datetime import UTC, datetime
 
 import pytest
-from support import forward, refusal, response
 
 import lockstead
 from lockstead._jobs import zone
@@ -72,37 +71,6 @@ def test_only_a_guess_is_sent_with_a_rule(localtime, monkeypatch, proxy, name, t
     lockstead.Client(proxy.url).lock(name, schedule="@daily", zone=zone).release()
     body = proxy.bodies("acquire")[0]
     assert (body["zone"], body.get("zone_rule", "absent")) == ("Etc/UTC", rule or "absent")
-
-
-def test_a_node_that_refuses_the_rule_gets_the_same_request_without_it(kind, result, localtime, proxy, name):
-    unknown = refusal(400, "invalid_field", field="zone_rule")
-    proxy.answer = lambda asked: unknown if "zone_rule" in asked.body else forward(asked).whole()
-    client = kind(proxy.url, timeout=0)
-    assert result(client.declare_job(name, "0 3 * * *")).hour == 3
-    result(result(client.lock(name, schedule="0 3 * * *")).done())
-    first, *_, last = proxy.bodies("acquire")
-    assert {**last, "zone_rule": "JST-9", "queued_ms": 0} == {**first, "queued_ms": 0}
-
-
-def test_the_request_without_the_rule_finds_a_grant_whose_answer_was_lost(localtime, proxy, name):
-    def lose_then_refuse(asked):
-        if "zone_rule" not in asked.body:
-            return forward(asked).whole()
-        if len(proxy.bodies("acquire")) > 1:
-            return refusal(400, "invalid_field", field="zone_rule")
-        forward(asked._replace(body={field: value for field, value in asked.body.items() if field != "zone_rule"}))
-        return response(502, b"")
-
-    proxy.answer = lose_then_refuse
-    lockstead.Client(proxy.url).lock(name, schedule="@daily").done()
-
-
-def test_the_rule_is_dropped_only_once(localtime, proxy, name):
-    unknown = refusal(400, "invalid_field", field="zone_rule")
-    proxy.answer = lambda asked: unknown if asked.body else forward(asked).whole()
-    with pytest.raises(lockstead.Refused):
-        lockstead.Client(proxy.url).lock(name, schedule="@daily")
-    assert len(proxy.bodies("acquire")) == 2
 
 
 def test_a_decorated_job_follows_an_update_of_the_zone_data(localtime, proxy, name):

@@ -49,21 +49,6 @@ class ZoneTest < TestCase
     assert_equal [['UTC', nil]] * 2, zones_sent
   end
 
-  def test_a_rule_that_is_refused_is_left_out
-    @node.intercept { |_, fields| FakeNode.error(400, 'invalid_field', field: 'zone_rule') if fields[:zone_rule] }
-    assert_empty on_host(CONTAINER, BOTH_CALLS)
-    assert_equal [['Etc/UTC', 'JST-9'], ['Etc/UTC', nil]] * 2, zones_sent
-  end
-
-  def test_only_a_refusal_of_the_rule_is_repeated_and_only_once
-    { 'zone' => 1, 'zone_rule' => 2 }.each do |field, tries|
-      @node.requests.clear
-      @node.intercept { |call| FakeNode.error(400, 'invalid_field', field:) if call == 'acquire' }
-      assert_includes on_host(CONTAINER, BOTH_CALLS), 'Lockstead::Refused'
-      assert_equal tries, zones_sent.size
-    end
-  end
-
   def test_windows_is_not_taken_for_utc
     windows = "File.send(:remove_const, :ALT_SEPARATOR); File::ALT_SEPARATOR = '\\\\'"
     assert_includes on_host('true', "#{windows}; #{BOTH_CALLS}"), "can't tell this host's time zone"

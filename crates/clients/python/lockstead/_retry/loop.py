@@ -78,8 +78,7 @@ class _Try:
         self.exchange = exchange
         self.address = exchange.address
         self.key = key
-        self.body = body or {}
-        self.wait: float = self.body.get("wait_ms", 0) / 1000  # How long the node may keep it in the queue.
+        self.wait: float = (body or {}).get("wait_ms", 0) / 1000  # How long the node may keep it in the queue.
         self.has_more_wait = has_more_wait  # The caller waits for longer than this try.
         self.is_slow = False
 
@@ -226,10 +225,6 @@ class RetryLoop:
 
         if answer.code == "clock_ahead" and self._may_another_accept_clock(one.address):
             return self._failed(one, responses.as_failure(answer))
-        if answer.status == 400 and answer.body.get("field") == "zone_rule" and "zone_rule" in one.body:
-            # The node can't parse the host's rule. The request id stays: another try may have got the lock.
-            self._body = {field: value for field, value in (self._body or {}).items() if field != "zone_rule"}
-            return self._failed(one, Failure(Fault.STALE, "the zone's rule was refused", changed_nothing=True))
         if answer.code in ("unauthenticated", "forbidden"):
             self._refused_keys.add(one.key)
             if cluster.access.replace_key(self._refused_keys):

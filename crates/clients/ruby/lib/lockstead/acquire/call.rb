@@ -151,9 +151,7 @@ module Lockstead
         JobWarnings.pass_on(@cluster.log, @terms.name, answer.warnings)
         raise already_done(answer) if answer.code == 'already_done'
 
-        if answer.refuses?('zone_rule') && @fields.key?(:zone_rule)
-          @fields = @fields.except(:zone_rule)
-        elsif answer.code == 'held' && (continued || Lockstead.now < queued.end)
+        if answer.code == 'held' && (continued || Lockstead.now < queued.end)
           @waker.wait_until(answer.sent + ASK_INTERVAL) until tries_first || Lockstead.now >= answer.sent + ASK_INTERVAL
           tries_first = false
         elsif answer.code && @terms.pool?

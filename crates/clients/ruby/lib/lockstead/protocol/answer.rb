@@ -61,9 +61,6 @@ module Lockstead
     # The cluster's remarks on the schedule or zone of a job.
     def warnings = Array((code ? body[:error] : body)[:warnings]).grep(String)
 
-    # Whether the node doesn't know this field of the request, or can't parse it.
-    def refuses?(field) = code == 'invalid_field' && body[:error][:field] == field
-
     # The number with which to repeat a release, if this is +other_use+ and has one.
     def use_number = (body[:error][:use_number] if body in { error: { code: 'other_use', use_number: Integer } })
 
