@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from tests.support.expect import PATIENCE, eventually, require
+from tests.system.upgrades.owned import Owned
 from tests.system.upgrades.raw_http import ask_with, bearer
 from tests.system.upgrades.stored import TTL_MS, Stored
 
@@ -17,7 +18,7 @@ CONTENDERS = [{"name": "contended"}, {"name": "contended", "continued": True}, {
 
 
 class Load:
-    """Contenders for one lock, locks that stay held, the state of `Stored`, and a job under the `exec` of `binary`."""
+    """Contenders for one lock, locks that stay held, `Stored`, `Owned`, and a job under the `exec` of `binary`."""
 
     def __init__(self, nodes, binary):
         self.nodes, self.kept, self.fences = nodes, [], [0]
@@ -25,6 +26,7 @@ class Load:
         self.waits_ms: dict[int, int] = {}
         new_key = binary, "key", "new", "redisson", "--allow", "acquire:*"
         self.stored = Stored(nodes, nodes[0].output(*new_key).strip() if nodes[0].certificates else None)
+        self.owned = Owned(nodes)
         command = [binary, "exec", "job", "--ttl=15s", "--endpoints", ",".join(node.url for node in nodes), "--", "cat"]
         pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
         self.job = subprocess.Popen(command, env=nodes[0].environment(), text=True, start_new_session=True, **pipes)
@@ -152,6 +154,8 @@ class Load:
         self.until_granted(len(CONTENDERS))
         self.stored.add(random.choice(self.nodes))
         self.stored.check()
+        self.owned.change(random.choice(self.nodes))
+        self.owned.check()
         self.check_waits()
         require(self.check_job() == self.job_fence, "the job's lock has changed hands")
         listed = self.nodes[0].ok("/v1/locks/list?prefix=kept/")["locks"]

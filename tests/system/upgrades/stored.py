@@ -1,4 +1,4 @@
-"""State of levels 3 and 4 that each leader of an upgrade adds to, and that every node must show whichever version it runs."""
+"""Records that each leader of an upgrade adds to, and that every node must show whichever version it runs."""
 
 import secrets
 from functools import partial
@@ -16,7 +16,10 @@ MISSED_JOB = "missed"
 
 
 class Stored:
-    """Jobs, pauses, sequence numbers, their history, and a re-entrant lock of Redisson. `key` is its API key, with TLS."""
+    """Jobs, pauses, sequence numbers, their history, API keys, and a re-entrant lock of Redisson.
+
+    `key` is the API key of Redisson, with TLS.
+    """
 
     def __init__(self, nodes: list[Node], key: str | None) -> None:
         self.nodes, self.key, self.rounds = nodes, key, 0
@@ -24,6 +27,7 @@ class Stored:
         self.failures: dict[int, int | None] = {}
         self.pauses: dict[str, str] = {}
         self.sequences: dict[str, int] = {}
+        self.scopes: dict[str, list[str]] = {}
         self.overdue_at = miss_a_period(nodes[0])
 
     def add(self, node: Node) -> None:
@@ -49,6 +53,7 @@ class Stored:
         reply = ask_redis(node, self.key, "EVAL", LOCK, "1", REDISSON_LOCK, str(TTL_MS), REDISSON_HOLDER)
         require(reply == "$-1\r\n", f"node {node.id} refused Redisson's holder: {reply!r}")
         self.add_deployment(node)
+        self.add_key(node)
 
     def add_deployment(self, node: Node) -> None:
         """Fails a deployment, cancels a newer one, and pauses their lock. Resumes every second of those locks."""
@@ -73,6 +78,14 @@ class Stored:
         else:
             self.pauses[name] = "sale"
 
+    def add_key(self, node: Node) -> None:
+        """Creates an API key without a secret, and changes its scopes."""
+        name = f"stored.{self.rounds}"
+        no_secret = "0" * 32 + secrets.token_hex(16)
+        node.ok("/v1/admin/keys/new", {"key": name, "sha256": no_secret, "allow": ["read:first"]})
+        self.scopes[name] = [f"read:{self.rounds}"]
+        node.ok("/v1/admin/keys/set", {"key": name, "revision": 1, "allow": self.scopes[name]})
+
     def check(self) -> None:
         for node in self.nodes:
             jobs = {job["name"]: summary(job) for job in node.ok("/v1/jobs?prefix=stored/&limit=1000")["jobs"]}
@@ -80,6 +93,7 @@ class Stored:
             overdue_at = node.ok(f"/v1/jobs/get?name={MISSED_JOB}")["overdue_at"]
             require(overdue_at == self.overdue_at, f"node {node.id} has excused a missed period until {overdue_at}")
             self.check_notes(node)
+            self.check_keys(node.ok("/v1/admin/keys"))
             count = ask_redis(node, self.key, "HGET", REDISSON_LOCK, REDISSON_HOLDER)
             require(count.endswith(f"\n{self.rounds}\r\n"), f"Redisson's count is {count!r}, not {self.rounds}")
             # A node that caught up by a snapshot fetches the history afterwards.
@@ -92,6 +106,10 @@ class Stored:
         numbered = node.ok("/v1/locks/list?prefix=stored/&has=sequence&limit=1000")["locks"]
         sequences = {lock["name"]: lock["sequence"]["number"] for lock in numbered}
         require(sequences == self.sequences, f"node {node.id} has other sequence numbers: {sequences}")
+
+    def check_keys(self, listed: dict[str, Any]) -> None:
+        scopes = {key["key"]: key["allow"] for key in listed["keys"] if key["no_secret"]}
+        require(scopes == self.scopes, f"the keys without a secret are {scopes}, not {self.scopes}")
 
     def has_history(self, node: Node) -> bool:
         holds = node.ok("/v1/locks/history?prefix=stored/&limit=1000")["holds"]

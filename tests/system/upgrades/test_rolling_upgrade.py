@@ -6,6 +6,7 @@ With --last-release both versions are the same, so a failure shows a fault that 
 
 import json
 import secrets
+import tarfile
 import urllib.error
 import urllib.request
 from itertools import product
@@ -16,13 +17,15 @@ import pytest
 from tests.support.cluster import Cluster, Node
 from tests.support.expect import PATIENCE, eventually, require
 from tests.support.ports import LOOPBACK
-from tests.support.product import LAST_RELEASE
+from tests.support.product import LAST_RELEASE, ROOT
 from tests.system.upgrades.load import Load
 from tests.system.upgrades.old_pipeline import OldPipeline
 from tests.system.upgrades.stored import TTL_MS
 
 # The lowest level at which this version decides requests.
-FLOOR = 5
+FLOOR = 6
+# The files of a release whose level is one lower.
+FILES_BELOW_THE_FLOOR = ROOT / "tests/releases/72ba891f/files.tar.gz"
 # Slow elections for slow debug builds, and a log so short that snapshots are taken all the time.
 OPTIONS = ["--election-ms=1500", "--snapshot-entries=50", "--snapshot-bytes=4096", "--tail-bytes-max=4096"]
 # Holds that the old version grants, and that must outlast the upgrade.
@@ -49,21 +52,29 @@ def test_a_cluster_under_load_loses_nothing_in_an_upgrade_and_a_rollback(scheme,
 def test_a_rollout_stops_at_its_first_node_while_the_cluster_is_below_the_floor(way_out, program, tmp_path):
     old = LAST_RELEASE.program
     if program == old:
-        pytest.skip("the last release has no floor")
-    restore = restore_at_level(old, FLOOR - 1, tmp_path)
+        pytest.skip("the last release has a lower floor")
+    restore = restore_below_the_floor(tmp_path)
 
     def prepare(node):
         node.options += restore if node.id == 1 else []
 
     with Cluster(3, old, tmp_path / "cluster", options=OPTIONS, prepare=prepare) as cluster:
-        first, _, third = cluster.nodes
+        first, second, third = cluster.nodes
         first.lead()
-        held = first.ok("/v1/locks/acquire", {"name": "held", "ttl_ms": TTL_MS})
-        third.shut_down()
-        third.binary = program
-        third.start()
-        eventually("the new node says what to do", lambda: "upgrade finish" in refusal(third, "/readyz"), PATIENCE)
-        assert "upgrade finish" in refusal(third, "/v1/locks/get?name=held")
+        grants = [cluster.hold("before", TTL_MS)]
+        start_rollout(third, program)
+        # The new node makes up the quorum for this grant.
+        second.shut_down()
+        grants.append(cluster.hold("meanwhile", TTL_MS))
+        second.start()
+        second.ok("/readyz")
+
+        # It can still go back, and the old version then has all that it stored.
+        restart_as(third, old)
+        third.lead()
+        renew_at_each(cluster.nodes, grants)
+        first.lead()
+        start_rollout(third, program)
         assert first.ok("/v1/admin/upgrade")["level"] == FLOOR - 1
 
         if way_out == "finish":
@@ -76,8 +87,28 @@ def test_a_rollout_stops_at_its_first_node_while_the_cluster_is_below_the_floor(
 
         eventually("all nodes have reached the floor", is_raised, PATIENCE)
         for node in cluster.nodes:
-            node.ok("/readyz")
-            node.ok("/v1/locks/renew", {"name": "held", "token": held["token"], "ttl_ms": TTL_MS})
+            node.lead()
+            renew_at_each(cluster.nodes, grants)
+
+
+def restart_as(node: Node, binary: Path) -> None:
+    node.shut_down()
+    node.binary = binary
+    node.start()
+
+
+def start_rollout(node: Node, binary: Path) -> None:
+    """Upgrades a follower, which must then refuse requests and say what to do."""
+    restart_as(node, binary)
+    eventually("the new node says what to do", lambda: "upgrade finish" in refusal(node, "/readyz"), PATIENCE)
+    assert "upgrade finish" in refusal(node, "/v1/locks/get?name=before")
+
+
+def renew_at_each(nodes: list[Node], grants: list[dict[str, object]]) -> None:
+    for node in nodes:
+        node.ok("/readyz")
+        for grant in grants:
+            node.ok("/v1/locks/renew", {"name": grant["name"], "token": grant["token"]})
 
 
 def refusal(node: Node, path: str) -> str:
@@ -91,15 +122,12 @@ def refusal(node: Node, path: str) -> str:
     return ""
 
 
-def restore_at_level(binary: Path, level: int, folder: Path) -> list[str]:
-    """The options with which a node of 0.7.0 creates an empty cluster at this level, which is that of its backup."""
-    backup = folder / "empty.backup"
-    with (
-        Cluster(1, binary, folder / "empty") as empty,
-        urllib.request.urlopen(f"{empty.endpoints}/v1/admin/backup?level={level}", timeout=PATIENCE) as response,
-    ):
-        backup.write_bytes(response.read())
-    return [f"--restore={backup}", "--holders-are-dead"]
+def restore_below_the_floor(folder: Path) -> list[str]:
+    """The options with which a node of the last release creates a cluster at the level of an older backup."""
+    with tarfile.open(FILES_BELOW_THE_FLOOR) as files:
+        files.extract("backup", folder)
+    # This machine's clock may be behind the one that made the backup.
+    return [f"--restore={folder / 'backup'}", "--holders-are-dead", "--keys=drop", f"--fence-floor={1 << 52}"]
 
 
 class Upgrade:
@@ -136,10 +164,12 @@ class Upgrade:
                 self.restart(load, [third], self.new)
             self.old_command_line_shows(fences)
             first.output(self.old, "status")
+            load.stored.check_keys(json.loads(first.output(self.old, "key", "list", "--json")))
             backup = json.loads(first.output(self.old, "backup", "save", self.folder / "backup", "--json"))
             # One job is in `TERMS`, one has missed a period, and two have failed under `exec`.
             require(backup["jobs"] == len(load.stored.jobs) + 4, f"the backup lacks a job's record: {backup}")
-            notes = len(load.stored.pauses), len(load.stored.sequences)
+            # One sequence number is the pipeline's.
+            notes = len(load.stored.pauses), len(load.stored.sequences) + 1
             require((backup["pauses"], backup["sequences"]) == notes, f"the backup lacks notes on locks: {backup}")
             self.old_command_line_takes_a_pause()
             self.pipeline.finish()
@@ -220,9 +250,7 @@ class Upgrade:
 
     def old_binary_is_refused(self):
         member = self.nodes[2]
-        member.shut_down()
-        member.binary = self.old
-        member.start()
+        restart_as(member, self.old)
         member.must_exit(2)
         require("newer version" in member.log.read_text().splitlines()[-1], "the old binary gave another reason")
         member.binary = self.new
