@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use lockstead_core::NodeId;
+use lockstead_core::{Level, NodeId};
 use tokio::sync::watch;
 
 /// Why a data directory cannot be opened.
@@ -120,7 +120,7 @@ pub enum SubmitError {
     /// Too few of the founders vote. Nothing was changed; send it again.
     #[error("the cluster is being created: no locks are granted until more than half of its nodes have a vote")]
     Founding,
-    /// The leader has not raised the cluster to [`Level::FLOOR`](lockstead_core::Level::FLOOR). Nothing was changed.
+    /// The leader has not raised the cluster to [`Level::FLOOR`]. Nothing was changed.
     #[error("{}", NotReady::BelowFloor)]
     BelowFloor,
 }
@@ -143,8 +143,11 @@ pub enum NotReady {
     /// Too few of the founders vote.
     #[error("the cluster is being created: no locks are granted until more than half of its nodes have a vote")]
     Founding,
-    /// Its table is below [`Level::FLOOR`](lockstead_core::Level::FLOOR). That lasts only under a leader of 0.5 to 0.7.
-    #[error("the cluster is below level 5, which this node needs. If that lasts, run `lockstead upgrade finish`")]
+    /// Its table is below [`Level::FLOOR`]. That lasts only under an older leader.
+    #[error(
+        "the cluster is below level {}, which this node needs. If that lasts, run `lockstead upgrade finish`",
+        Level::FLOOR
+    )]
     BelowFloor,
     /// It knows no leader.
     #[error("this node has not heard from a leader")]

@@ -267,6 +267,9 @@ pub(crate) async fn try_to_finish_upgrade(world: &World, number: usize) -> bool 
             format!("m{number} says that the cluster is at level {level}, and no entry does"),
         );
     }
+    if answer.changed {
+        count(Rare::UpgradeFinished);
+    }
     // A node whose table is still below the floor stops there.
     level == Level::NEWEST
 }

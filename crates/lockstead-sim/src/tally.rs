@@ -68,7 +68,6 @@ pub(crate) enum Rare {
     BreakUnderStep,
     LateStepRefused,
     OwnerWithSequence,
-    NeedsUpgrade,
     UpgradeFinished,
     FinishInterrupted,
     NewUseByRequestId,
@@ -81,7 +80,7 @@ pub(crate) enum Rare {
     LateReleaseOfProgram,
 }
 
-const NAMED: [(Rare, &str); 74] = [
+const NAMED: [(Rare, &str); 73] = [
     (Rare::RefusedBatch, "a refused batch"),
     (Rare::UnknownOutcome, "an unknown outcome"),
     (Rare::VoidBatch, "a void batch"),
@@ -145,7 +144,6 @@ const NAMED: [(Rare, &str); 74] = [
     (Rare::BreakUnderStep, "a break under a step"),
     (Rare::LateStepRefused, "a step's beginning refused after its end"),
     (Rare::OwnerWithSequence, "a grant with an owner and a sequence number"),
-    (Rare::NeedsUpgrade, "a request refused until the upgrade is finished"),
     (Rare::UpgradeFinished, "an upgrade finished"),
     (Rare::FinishInterrupted, "a node lost while an upgrade was being finished"),
     (Rare::NewUseByRequestId, "a new use by a request id, without an owner"),

@@ -380,7 +380,7 @@ fn a_plain_get_gives_a_backup_with_the_level_of_the_cluster_and_all_its_records(
     assert_eq!(residue.level, Level::NEWEST);
     let failures: Vec<_> = residue.jobs.list("", "").map(|job| job.notes.failure).collect();
     assert_eq!(failures, [Some(Failure::Exit(1))]);
-    let at_floor = Backup::decode(&fetch(api, "?level=5")).unwrap().residue;
+    let at_floor = Backup::decode(&fetch(api, &format!("?level={}", Level::FLOOR))).unwrap().residue;
     assert_eq!((at_floor.level, at_floor.jobs), (Level::FLOOR, residue.jobs));
 
     api.acquire(&json!({"name": "shop", "sequence": 1042})).unwrap().must_be_ok();

@@ -1,9 +1,9 @@
-//! Levels on real processes. The tests of 0.7.0's rolling upgrade cover `upgrade finish`, which needs an older leader.
+//! Levels on real processes. The tests of the rolling upgrade cover `upgrade finish`, which needs an older leader.
 
 use lockstead_chaos::process::isolated;
 use lockstead_core::{ClusterId, Level, Residue, WallTime};
 use lockstead_raft::Backup;
-use serde_json::{Value, json};
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::harness::clock::secs;
@@ -24,7 +24,7 @@ fn at_level_one(home: &TempDir, nodes: u64) -> Cluster {
 #[track_caller]
 fn check(cluster: &Cluster, through: u64, args: &[&str], code: i32, expected: &str) {
     let endpoint = cluster.api(through).address.to_string();
-    let output = isolated(LOCKSTEAD).args(args).args(["--endpoints", &endpoint]).output().unwrap();
+    let output = isolated(LOCKSTEAD).args(args).env("LOCKSTEAD_ENDPOINTS", endpoint).output().unwrap();
     let said = String::from_utf8_lossy(if code == 0 { &output.stdout } else { &output.stderr });
     assert!(output.status.code() == Some(code) && said.contains(expected), "{output:?}");
 }
@@ -36,33 +36,17 @@ fn marks(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[test]
-fn a_cluster_from_a_backup_of_level_one_raises_itself_to_the_floor_and_has_steps_after_the_finish() {
+fn a_cluster_from_a_backup_of_level_one_raises_itself_to_the_floor_and_has_steps() {
     let home = TempDir::new().unwrap();
     let cluster = at_level_one(&home, 3);
     let (leader, [follower, _]) = cluster.leader_and_others();
     check(&cluster, follower, &["acquire", "--any-of", "a,b"], 0, "");
     assert_eq!(marks(&cluster), [Level::FLOOR.0; 3]);
-    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(1.0));
+    assert_eq!(cluster.api(leader).metric("upgrade_unfinished"), Some(0.0));
 
-    let recipe: [&[&str]; 3] = [
-        &["acquire", "L", "--owner", "run", "--newest", "7"],
-        &["release", "L", "--owner", "run"],
-        &["acquire", "L", "--owner", "run"],
-    ];
-    for (through, args) in [leader, follower].into_iter().flat_map(|id| recipe.map(|args| (id, args))) {
-        check(&cluster, through, args, 77, "level 6. Upgrade all nodes, then run `lockstead upgrade finish`");
-    }
-    let acquires = [json!({"name": "L", "owner": "run", "sequence": 7}), json!({"name": "M", "owner": "run"})];
-    let batch = json!({"operations": acquires.map(|body| json!({"acquire": body}))});
-    let answers = &cluster.api(follower).post("/v1/locks/batch", &batch).unwrap().body["answers"];
-    assert_eq!((&answers[0]["body"]["error"]["code"], &answers[1]["status"]), (&json!("needs_upgrade"), &json!(200)));
-    cluster.api(leader).get("L").unwrap().must_be(404, "not_held");
-
-    check(&cluster, follower, &["upgrade", "finish"], 0, &format!("level {NEWEST}"));
-    assert_eq!(marks(&cluster), [NEWEST; 3]);
-    for args in recipe {
-        check(&cluster, follower, args, 0, "");
-    }
+    check(&cluster, follower, &["acquire", "L", "--owner", "run", "--newest", "7"], 0, "");
+    check(&cluster, follower, &["exec", "L", "--owner", "run", "--", "true"], 0, "");
+    check(&cluster, follower, &["release", "L", "--owner", "run"], 0, "");
     check(&cluster, follower, &["upgrade", "finish"], 0, &format!("already at level {NEWEST}"));
 }
 

@@ -5,10 +5,9 @@
 //!
 //! Invariants:
 //! 1. Only this module builds or matches twins, so no other code can overlook one.
-//! 2. A constructor picks the oldest twin that can carry its arguments, because that is what level 5 writes.
+//! 2. A constructor picks the oldest twin that can carry its arguments, because that is what the last release writes.
 
 pub(crate) mod batch;
 pub(crate) mod outcomes;
 pub(crate) mod records;
 pub mod v0;
-pub mod v1;

@@ -278,18 +278,6 @@ fn the_use_number_of_a_hold_lies_in_these_bytes() {
 }
 
 #[test]
-fn only_a_hold_with_steps_or_a_use_number_needs_level_6() {
-    let used = Hold { use_number: 1, ..hold() };
-    let waited = Hold { waited_ms: 300, ..hold() };
-    for (hold, level) in
-        [(hold_with_steps(two_steps()), Level::SIX), (used, Level::SIX), (waited, Level::FIVE), (hold(), Level::FIVE)]
-    {
-        assert_eq!(Record::Hold(hold.clone()).level(), level);
-        assert_eq!(Record::Restate(Live::Hold(hold)).level(), level);
-    }
-}
-
-#[test]
 #[should_panic(expected = "a record needs a higher level than its batch")]
 fn a_batch_of_level_5_takes_no_hold_with_steps() {
     BatchEncoder::at_level(Level::FIVE, 3, LeaseTime(0)).push(&Record::Hold(hold_with_steps(two_steps())));
@@ -310,7 +298,7 @@ fn the_encoder_knows_its_size_at_each_step() {
 #[test]
 fn a_tick_is_a_batch_without_records() {
     let tick = Batch { term: u64::MAX, time: LeaseTime(u64::MAX), records: vec![] };
-    assert_eq!(hex(&tick.encode()), format!("05{}", "ff".repeat(16)));
+    assert_eq!(hex(&tick.encode()), format!("{:02x}{}", Level::FLOOR.0, "ff".repeat(16)));
     assert_eq!(Batch::decode(&tick.encode()), Ok(tick));
 }
 

@@ -27,7 +27,7 @@ pub(crate) struct Timing {
 }
 
 impl Timing {
-    /// The time between two heartbeats. Followers rely on it, also those of 0.5 to 0.7 during an upgrade.
+    /// The time between two heartbeats. Followers rely on it, also those of the last release during an upgrade.
     pub(crate) fn heartbeat(self) -> Duration {
         self.election / 6
     }

@@ -45,7 +45,7 @@ async fn a_backup_comes_as_it_is_to_lie_in_a_file_or_not_at_all() {
     let given = server.get("/v1/admin/backup").await;
     assert_eq!((given.status, given.header("content-type")), (200, Some("application/octet-stream")));
     assert_eq!((given.body.as_str(), given.header("lockstead-age-ms")), ("as it is", Some("0")));
-    for query in ["of=1", "level=0", "level=4", "level=256", "level=x", "level=5&of=1"] {
+    for query in ["of=1", "level=0", "level=5", "level=256", "level=x", "level=6&of=1"] {
         assert_eq!(server.get(&format!("/v1/admin/backup?{query}")).await.status, 400, "{query}");
     }
 }

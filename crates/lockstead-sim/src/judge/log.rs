@@ -1,7 +1,7 @@
 //! The checks of the committed log, record by record.
 
 use lockstead_core::jobs::RunResult;
-use lockstead_core::{Applied, Batch, Cooldown, DropReason, Fence, Hold, KeyName, Level, Live, Record, Residue, Table};
+use lockstead_core::{Applied, Batch, Cooldown, DropReason, Fence, Hold, KeyName, Live, Record, Residue, Table};
 use lockstead_raft::sim::{LogEntry, Members, Payload};
 
 use super::reads::WatchEvent;
@@ -42,7 +42,7 @@ impl Judge {
                     table.apply_with_events(index, term, &bytes, &mut |_, event| events.extend(WatchEvent::of(&event)));
                 let batch = Batch::decode(&bytes).expect("a replica has applied it");
                 if table.level() > level {
-                    count(if table.level() > Level::FLOOR { Rare::UpgradeFinished } else { Rare::Upgrade });
+                    count(Rare::Upgrade);
                 }
                 if bytes.len() >= self.plan.bounds.entry_bytes {
                     count(Rare::FullEntry);

@@ -6,12 +6,11 @@
 use lockstead_core::jobs::{JobRefusal, JobSetting};
 use lockstead_core::steps::STEPS_MAX;
 use lockstead_core::{
-    Acquire, Fence, Get, HeldBy, HolderView, Key, KeyAction, Level, Limited, LockKey, LockView, Op, Outcome, Release,
-    StepChange,
+    Acquire, Fence, Get, HeldBy, HolderView, Key, KeyAction, Level, Limited, LockKey, LockView, Op, Outcome, StepChange,
 };
 
 use super::tries::has_to_wait;
-use super::{Judge, Serial, TryNumber, position, serial_of, short};
+use super::{Judge, Serial, TryNumber, serial_of, short};
 use crate::faults::Fault;
 use crate::report::Rule;
 use crate::tally::Rare;
@@ -69,11 +68,9 @@ impl Judge {
         let key = visit.serial.and_then(|serial| self.table().keys().get(self.requests[serial].key.as_ref()?));
         match (op, outcome) {
             (Op::Swap(swap), _) if *outcome != Outcome::Swapped && self.was_applied(swap, visit.decided) => false,
-            (_, Outcome::NeedsUpgrade) => {
-                count(Rare::NeedsUpgrade);
-                self.log.tables[position(since)].level() < level_for(op)
-            }
-            _ if self.table().level() < level_for(op) => false,
+            // Nothing is decided below the floor, and no request needs a higher level.
+            (_, Outcome::NeedsUpgrade) => false,
+            _ if self.table().level() < Level::FLOOR => false,
             (_, Outcome::Denied(_)) => {
                 count(Rare::KeyDenied);
                 key.is_some_and(Key::is_revoked)
@@ -224,16 +221,5 @@ impl Judge {
             (Op::SetJob(_, setting), Outcome::JobChanged) => is_paused(*setting != JobSetting::Resume),
             _ => false,
         }
-    }
-}
-
-/// The level that a request needs. The judge doesn't ask the product for it.
-fn level_for(op: &Op) -> Level {
-    match op {
-        Op::Step(..) | Op::Acquire(Acquire { new_use: true, .. }) | Op::Release(Release { use_number: 1.., .. }) => {
-            Level::SIX
-        }
-        Op::Acquire(acquire) if acquire.owner.is_some() && acquire.sequence.is_some() => Level::SIX,
-        _ => Level::FLOOR,
     }
 }

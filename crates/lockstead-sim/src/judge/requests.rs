@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lockstead_core::jobs::RunResult;
 use lockstead_core::swap::{Change, Standing};
-use lockstead_core::{
-    Fence, Hold, Key, KeyName, Level, LockKey, Metadata, NodeId, Op, Share, StepChange, Ttl, WallTime,
-};
+use lockstead_core::{Fence, Hold, Key, KeyName, LockKey, Metadata, NodeId, Op, Share, StepChange, Ttl, WallTime};
 
 use super::{Judge, fit, short};
 use crate::report::Rule;
@@ -235,9 +233,6 @@ impl Judge {
         }
         if hold.owner.is_some() && request.sequence.is_some() {
             count(Rare::OwnerWithSequence);
-            if self.table().level() < Level::SIX {
-                broken(Rule::Terms, "has an owner and a sequence number below level 6");
-            }
         }
         if self.is_job_closed(&hold.lock, request.period) {
             broken(Rule::OneSuccess, "runs a job that is paused, or a period that is done");

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lockstead_core::steps::{RunningStep, STEPS_MAX};
-use lockstead_core::{DropReason, Fence, Hold, LeaseTime, Level, OwnerName, StepChange, StepId, Ttl};
+use lockstead_core::{DropReason, Fence, Hold, LeaseTime, OwnerName, StepChange, StepId, Ttl};
 
 use super::calm::at_most_ms;
 use super::history::History;
@@ -170,7 +170,6 @@ impl Judge {
             Some(known) if known.deadline > step.deadline => blame("is shortened"),
             Some(known) if known.deadline <= self.log.residue.time => blame("is renewed after it has expired"),
             None if begun.is_none() => blame("nobody has begun"),
-            None if self.table().level() < Level::SIX => blame("begins below level 6"),
             None if hold.is_released() => blame("begins after the release"),
             None if self.steps.ends_seen.get(&key) == Some(&self.term()) => blame("begins after its end"),
             Some(_) | None => {}

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lockstead_core::{Acquire, DropReason, Fence, Hold, Level, Op, Release, StepChange};
+use lockstead_core::{Acquire, DropReason, Fence, Hold, Op, Release, StepChange};
 
 use super::history::History;
 use super::{Judge, Serial, serial_of, short};
@@ -177,7 +177,7 @@ impl Judge {
             if hold.owner.is_none() {
                 count(Rare::NewUseByRequestId);
             }
-            number == before + 1 && self.uses.raising.contains(&serial) && self.table().level() >= Level::SIX
+            number == before + 1 && self.uses.raising.contains(&serial)
         };
         if !is_asked_for || hold.is_released() {
             blame(hold, &format!("goes from use {before} to use {number} without a reason"));

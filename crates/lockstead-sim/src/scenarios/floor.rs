@@ -1,15 +1,14 @@
-//! Data below the floor, and a cluster that works at the floor until its upgrade is finished.
+//! Data below the floor, and its raise.
 
 use std::time::Duration;
 
-use futures::future::join;
-use lockstead_core::{Acquire, Caller, Get, Level, Op, StepChange};
+use lockstead_core::{Caller, Level, Op};
 use lockstead_raft::sim::{Probe, StallPoint, inside};
 use lockstead_raft::{JoinAs, NotReady, SubmitError};
 
 use super::*;
 use crate::old_data::stall_raise;
-use crate::workload::{Wish, lock, owner_of, plain_acquire, release_by_token};
+use crate::workload::{lock, plain_acquire};
 use crate::world::Start;
 
 /// Plays a scenario on three voters at level 1. Their leader, m1, does not raise it.
@@ -25,35 +24,13 @@ fn play_at_level_one(scenario: impl AsyncFnOnce(Stage) + 'static) {
     });
 }
 
-/// Plays a scenario on three voters whose leader has raised the level to the floor.
-fn play_at_the_floor(scenario: impl AsyncFnOnce(Stage) + 'static) {
-    play_at_level_one(async |stage| {
-        stage.heal(stage.kill(&[1]));
-        until_raised(&stage, &[1, 2, 3]).await;
-        stage.until_all_ready(10_000).await;
-        scenario(stage).await;
-    });
-}
-
-/// An acquire with an owner and a sequence number, which needs level 6.
-fn numbered_wish(stage: &Stage, name: &str) -> Wish {
-    let acquire = Acquire { sequence: Some(7), ..plain_acquire(lock(name), LONG_TTL_MS) };
-    let mut wish = stage.client.register(acquire, (Caller::Trusted, None), Vec::new());
-    wish.acquire.owner = Some(owner_of(wish.serial));
-    wish
-}
-
 /// The level of a node's table, and the mark of its directory.
 fn levels(stage: &Stage, at: usize) -> Option<(Level, Level)> {
     stage.look(at, |replica| (inside(replica, |state| state.table.level()), Probe(replica).marked()))
 }
 
 async fn until_raised(stage: &Stage, machines: &[usize]) {
-    until_at(stage, Level::FLOOR, machines).await;
-}
-
-async fn until_at(stage: &Stage, level: Level, machines: &[usize]) {
-    let is_raised = |at: &usize| levels(stage, *at) == Some((level, level));
+    let is_raised = |at: &usize| levels(stage, *at) == Some((Level::FLOOR, Level::FLOOR));
     stage.until("the level is raised", 10_000, || machines.iter().all(is_raised)).await;
 }
 
@@ -123,89 +100,5 @@ fn finishing_names_a_member_that_is_down_and_marks_nobody_until_it_is_back() {
             sleep_ms(200).await;
         }
         until_raised(&stage, &[1, 2, 3]).await;
-
-        // From below the floor, it takes a second call to reach the newest level.
-        finish().await.unwrap();
-        until_at(&stage, Level::NEWEST, &[1, 2, 3]).await;
-    });
-}
-
-#[test]
-fn at_the_floor_every_node_refuses_what_needs_level_6_until_the_upgrade_is_finished() {
-    play_at_the_floor(async |stage| {
-        let (held, numbered) = (stage.take_as_owner("a", LONG_TTL_MS).await, numbered_wish(&stage, "b"));
-        let (id, before) = (stage.client.new_step_id(), stage.committed_hold("a"));
-        let begin = StepChange::Begin(id, None);
-        let release = StepChange::Release(held.grant.fence, 0);
-        for at in 1..=3 {
-            for change in [StepChange::Find, begin, StepChange::Renew(id, None), release] {
-                assert_eq!(stage.step(at, &held, change).await, Outcome::NeedsUpgrade);
-            }
-            assert_eq!(stage.ask(Call::to(at, TIME_LEFT_MS), &numbered).await, Ok(Outcome::NeedsUpgrade));
-        }
-        assert_eq!((stage.committed_hold("a"), stage.committed_hold("b")), (before, None));
-
-        // The follower has not applied the raise when it is asked, so it has to catch up first.
-        let (leader, [follower, _]) = stage.leader_and_followers();
-        let finish = operator::try_to_finish_upgrade(&stage.world, leader);
-        let lag = async {
-            while levels(&stage, follower) != Some((Level::FLOOR, Level::NEWEST)) {
-                sleep_ms(1).await;
-            }
-            stage.damage(|damage, world| damage.change(world, vec![(leader, follower)], |link| &mut link.delay_ms, 100))
-        };
-        assert!(join(finish, lag).await.0);
-        assert_eq!(levels(&stage, follower), Some((Level::FLOOR, Level::NEWEST)));
-        assert!(matches!(stage.step(follower, &held, begin).await, Outcome::Renewed(_)));
-        assert!(is_granted(&stage.ask(Call::to(follower, TIME_LEFT_MS), &numbered).await));
-    });
-}
-
-#[test]
-fn at_the_floor_a_new_use_and_a_use_number_need_an_upgrade_and_change_nothing() {
-    play_at_the_floor(async |stage| {
-        let Held { wish, grant } = &stage.take_as_owner("a", LONG_TTL_MS).await;
-        let (free, before) = (stage.wish("b", LONG_TTL_MS, 0), stage.committed_hold("a"));
-        let new_use = |wish: &Wish| (Some(wish.serial), Op::Acquire(Acquire { new_use: true, ..wish.acquire.clone() }));
-        let requests = vec![new_use(wish), new_use(&free), (Some(wish.serial), release_by_token(wish, grant, None, 1))];
-        for at in 1..=3 {
-            let call = Call::to(at, TIME_LEFT_MS);
-            let in_batch = Call { held_back_ms: Some(1), ..call };
-            let mut replies = stage.client.send_together(in_batch, &Caller::Trusted, requests.clone()).await;
-            for (serial, op) in requests.clone() {
-                replies.push(stage.client.send(call, serial, &Caller::Trusted, op).await);
-            }
-            for reply in replies {
-                assert_eq!(reply.unwrap().outcome, Outcome::NeedsUpgrade);
-            }
-        }
-        assert_eq!((stage.committed_hold("a"), stage.committed_hold("b")), (before, None));
-        assert_eq!(stage.client.release(Call::to(1, TIME_LEFT_MS), wish, grant, None).await, Ok(Outcome::Released));
-    });
-}
-
-#[test]
-fn at_the_floor_a_follower_refuses_only_the_requests_of_a_batch_that_need_level_6() {
-    play_at_the_floor(async |stage| {
-        let held = stage.take_as_owner("a", LONG_TTL_MS).await;
-        let (numbered, plain) = (numbered_wish(&stage, "b"), stage.wish("c", LONG_TTL_MS, 0));
-        let begin = stage.client.step_op(&held.wish, StepChange::Begin(stage.client.new_step_id(), None));
-        let requests = vec![
-            (Some(held.wish.serial), begin),
-            (Some(plain.serial), Op::Acquire(plain.acquire)),
-            (Some(numbered.serial), Op::Acquire(numbered.acquire)),
-            (None, Op::Get(Get { lock: lock("a") })),
-        ];
-        let call = Call { held_back_ms: Some(1), ..Call::to(stage.followers()[0], TIME_LEFT_MS) };
-        let replies = stage.client.send_together(call, &Caller::Trusted, requests).await;
-        let outcomes: Vec<_> = replies.into_iter().map(|reply| reply.unwrap().outcome).collect();
-        assert!(
-            matches!(
-                outcomes[..],
-                [Outcome::NeedsUpgrade, Outcome::Granted(_), Outcome::NeedsUpgrade, Outcome::Got(_)]
-            ),
-            "{outcomes:?}"
-        );
-        assert!(stage.committed_hold("a").is_some_and(|hold| hold.steps.is_none()) && !stage.is_held("b"));
     });
 }

@@ -5,7 +5,7 @@ use lockstead_core::steps::STEPS_MAX;
 use lockstead_core::{Caller, Limited, StepChange, StepId, StepReport};
 
 use super::*;
-use crate::workload::{Kind, ttl};
+use crate::workload::ttl;
 
 fn report(held: &Held, steps: u64) -> StepReport {
     StepReport { fence: held.grant.fence, is_released: false, steps }
@@ -124,18 +124,4 @@ fn the_log_alone_shows_a_release_that_ignores_steps() {
     };
     assert_eq!(broken_rule(""), None);
     assert_eq!(broken_rule("release-ignores-steps"), Some(Rule::Steps));
-}
-
-/// Few seeds have both an upgrade and many pipelines, so this run has them by its plan.
-#[test]
-fn pipelines_keep_all_rules_through_an_upgrade_and_a_storm() {
-    let seed = seed();
-    let dice = Dice::new(seed);
-    let drawn = Plan::draw(&dice);
-    let kinds = [Kind::Pipeline].into_iter().chain(drawn.kinds.iter().copied()).collect();
-    let (clients, storm_ms) = (drawn.clients.min(8), drawn.storm_ms.min(15_000));
-    let plan = Plan { nodes: 3, starts_at_level_one: true, kinds, clients, storm_ms, ..drawn };
-    let report = crate::play(seed, "", plan, dice, crate::script::play);
-    assert!(report.violation.is_none(), "{}", report.failure().unwrap_or_default());
-    assert!(!report.tally.unreached().contains(&"an upgrade finished"));
 }

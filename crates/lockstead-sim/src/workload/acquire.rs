@@ -123,7 +123,6 @@ impl Client {
                 Outcome::Held(HeldBy { is_done: false, .. }) | Outcome::Paused(..) => {
                     self.world.judge.lock().poll_ends(wish.serial);
                 }
-                Outcome::NeedsUpgrade => break,
                 other => {
                     (wish.acquire.lock, wish.acquire.extent) = (poll.acquire.lock, poll.acquire.extent);
                     return Ok(other);

@@ -29,7 +29,7 @@ pub(crate) fn release_by_token(wish: &Wish, grant: &Grant, result: Option<RunRes
 
 /// Whether the outcome of a release or a break says that the holder has its hold no longer.
 pub(super) fn says_over(outcome: &Outcome) -> bool {
-    !matches!(outcome, Outcome::OtherUse(_) | Outcome::NeedsUpgrade | Outcome::Denied(_))
+    !matches!(outcome, Outcome::OtherUse(_) | Outcome::Denied(_))
 }
 
 impl Client {

@@ -265,7 +265,8 @@ fn the_last_fence_is_a_limit() {
 
 #[test]
 fn below_the_floor_nothing_is_granted() {
-    let mut script = Script::new(7, Limits::default(), &Residue { level: Level::FOUR, ..Residue::default() });
+    let mut script =
+        Script::new(7, Limits::default(), &Residue { level: Level(Level::FLOOR.0 - 1), ..Residue::default() });
     script.run("1 acquire - L");
     assert_eq!(script.run("go"), ["1 NeedsUpgrade"]);
 }

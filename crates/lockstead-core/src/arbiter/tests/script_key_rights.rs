@@ -1,6 +1,6 @@
 //! The holders and waiters of a key whose rights change.
 
-use super::{Level, Limits, Residue, Script, check, check_in_order};
+use super::{check, check_in_order};
 
 #[test]
 fn a_holder_and_its_owner_go_on_when_their_key_gains_a_scope() {
@@ -123,12 +123,4 @@ fn a_change_is_compared_with_the_revisions_of_its_own_round() {
          > 5 KeyRefused(OtherRevision(3))
          > 6 Denied(Lacks(Acquire))",
     );
-}
-
-#[test]
-fn rights_change_only_at_level_six() {
-    let mut script = Script::new(7, Limits::default(), &Residue { level: Level::FIVE, ..Residue::default() });
-    script.run("1 key worker new 1 read:L");
-    script.run("2 key worker set 1 acquire:*");
-    assert_eq!(script.run("go"), ["log key worker 1", "1 KeyChanged *", "2 NeedsUpgrade"]);
 }

@@ -111,28 +111,6 @@ fn a_step_needs_the_right_to_acquire_all_locks_of_its_hold() {
     }
 }
 
-#[test]
-fn at_level_5_steps_uses_and_an_owners_number_need_an_upgrade_and_change_nothing() {
-    let mut script = Script::new(7, Limits::default(), &Residue { level: Level::FIVE, ..Residue::default() });
-    script.run("1 acquire A L");
-    script.run("2 acquire - M seq=1");
-    assert_eq!(script.run("go")[0], "log L#1 until 1000, note M seq=1#2, M#2 until 1000");
-    let changes = ["find", "begin a", "renew a", "end a", "release #1"].map(|change| format!("step L A {change}"));
-    let others = ["acquire A L seq=1", "acquire A N seq=1 wait=900", "acquire A L new-use", "release L #1 use=1"];
-    for line in changes.iter().map(String::as_str).chain(others) {
-        script.run(&format!("3 {line}"));
-        assert_eq!(script.run("go"), ["3 NeedsUpgrade"], "{line}");
-    }
-    assert_eq!(script.arbiter.waiting(), 0);
-
-    // The refused end has not been remembered either.
-    script.index += 1;
-    let raise = BatchEncoder::at_level(Level::SIX, 7, LeaseTime(0)).into_bytes();
-    script.table.apply_encoded(script.index, 7, &raise).unwrap();
-    script.run("4 step L A begin a");
-    assert_eq!(script.run("go"), ["log L#1 until 1000 [a@1000]", "4 renewed #1 ttl=1000 left=1000 *"]);
-}
-
 /// A script in which these requests were decided one after another.
 fn script_after(lines: &[&str]) -> Script {
     let mut script = Script::default();

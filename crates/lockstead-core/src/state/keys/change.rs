@@ -15,7 +15,7 @@ use crate::base::units::WallTime;
 pub struct KeyChange {
     /// Which key.
     pub name: KeyName,
-    /// A made-up lock. Nothing reads it, but the frames of 0.5 to 0.7 have this field.
+    /// A made-up lock. Nothing reads it, but the released frames have this field.
     pub lock: LockKey,
     /// What becomes of it.
     pub action: KeyAction,
@@ -44,7 +44,7 @@ pub enum KeyAction {
     },
     /// It is refused from now on.
     Revoke,
-    /// It gets other rights, and keeps its secrets, its expiry and its locks. This needs level 6.
+    /// It gets other rights, and keeps its secrets, its expiry and its locks.
     Set {
         /// The revision that this change replaces.
         revision: u64,
@@ -118,7 +118,7 @@ impl KeyChange {
             KeyAction::Rotate { hash, .. } if keys.name_of(*hash).is_some() && !has_newest(*hash) => {
                 Err(KeyRefusal::Exists)
             }
-            // Invariant 4. Nodes of level 5 know no better refusal, so the node that takes the request checks this first.
+            // Invariant 4. The released outcomes have no better refusal, so the node that takes the request checks this first.
             KeyAction::Rotate { hash, .. } if !hash.is_of_a_secret() => Err(KeyRefusal::Exists),
             KeyAction::Rotate { hash, overlap_ms } => {
                 let key = live.filter(|key| key.hash_for_jwts().is_none()).ok_or(KeyRefusal::Unknown)?;

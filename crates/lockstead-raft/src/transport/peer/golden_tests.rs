@@ -72,33 +72,20 @@ fn check<T: Serialize + DeserializeOwned>(message: &T, body: &str) {
 }
 
 fn encode_again<T: Serialize + DeserializeOwned>(content: &[u8]) {
-    // A mutation may give a form that is only read, which every encoder refuses.
-    if let Ok(message) = decode::<T>(content)
-        && !serde_json::to_vec(&message).is_err_and(|why| why.to_string().contains("cannot be serialized"))
-    {
+    if let Ok(message) = decode::<T>(content) {
         let mut frame = Vec::new();
         append_frame(&mut frame, &message).unwrap();
         decode::<T>(&frame[4..]).unwrap();
     }
 }
 
-/// A body that only 0.5 to 0.7 send is read as this message.
-fn check_read<T: DeserializeOwned + PartialEq + Debug>(message: &T, body: &str) {
-    let body = format!("01{}", body.replace(' ', ""));
-    let content: Vec<_> =
-        (0..body.len()).step_by(2).map(|at| u8::from_str_radix(&body[at..at + 2], 16).unwrap()).collect();
-    assert_eq!(decode::<T>(&content).unwrap(), *message);
-    CHECKED.with_borrow_mut(|checked| checked.push((content, |content| drop(decode::<T>(content)))));
-}
-
 fn decided(outcome: Outcome) -> PeerAnswer {
     PeerAnswer::of_all(vec![Ok((outcome, 5))])
 }
 
-/// Checks a request without extras: in today's call, and in the one that 0.5 to 0.7 send.
+/// Checks a request without extras.
 fn check_request(op: Op, body: &str) {
-    check_equal(&PeerCall::decide(Caller::Trusted, op.clone()), &format!("0d 00 {body} 00"));
-    check_read(&PeerCall::Lock2(Caller::Trusted, op), &format!("0a 00 {body}"));
+    check_equal(&PeerCall::decide(Caller::Trusted, op), &format!("0d 00 {body} 00"));
 }
 
 /// As of [`check`], and what is read back is equal.
@@ -225,7 +212,6 @@ fn calls_lie_in_these_bytes() {
         let ask = LinkCall::Ask { number: 6, call: SentCall::Owned(call), time_left_ms: 300 };
         check_equal(&ask, &format!("00 06 {body} fb2c01"));
     };
-    let check_op = |op: Op, body: &str| check_read(&PeerCall::Lock(Caller::Trusted, op), &format!("00 00 {body}"));
     let acquire = Acquire {
         lock: lock(),
         ttl: Ttl::DEFAULT,
@@ -245,27 +231,30 @@ fn calls_lie_in_these_bytes() {
         holds: None,
     };
     let request_id = "01 10 30313233343536373839616263646566";
-    check_op(Op::Acquire(acquire), &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01"));
+    check_request(
+        Op::Acquire(acquire),
+        &format!("00 {LOCK} fb3075 08 09 01026d65 {request_id} 0a 01 016b 0176 01 00 00 00"),
+    );
     let token = Some(Token([0xab; 16]));
     let release = Release { lock: lock(), token, result: None, use_number: 0 };
-    check_op(Op::Release(release), &format!("01 {LOCK} 01 {TOKEN}"));
+    check_request(Op::Release(release), &format!("01 {LOCK} 01 {TOKEN} 00"));
     let renew = |proof| Op::Renew(Renew { lock: lock(), proof, ttl: Some(Ttl::DEFAULT), done: false });
-    check_op(renew(Proof::Token(token)), &format!("02 {LOCK} 00 01 {TOKEN} 01 fb3075 00"));
-    check_op(renew(Proof::Owner(OwnerName::parse("me").unwrap())), &format!("02 {LOCK} 01 026d65 01 fb3075 00"));
-    check_op(Op::Get(Get { lock: lock() }), &format!("03 {LOCK}"));
+    check_request(renew(Proof::Token(token)), &format!("02 {LOCK} 00 01 {TOKEN} 01 fb3075 00"));
+    check_request(renew(Proof::Owner(OwnerName::parse("me").unwrap())), &format!("02 {LOCK} 01 026d65 01 fb3075 00"));
+    check_request(Op::Get(Get { lock: lock() }), &format!("03 {LOCK}"));
     let give_back = GiveBack { lock: lock(), fence: Fence(300), term: 3 };
-    check_op(Op::GiveBack(give_back.clone()), &format!("04 {LOCK} fb2c01 03"));
+    check_request(Op::GiveBack(give_back.clone()), &format!("04 {LOCK} fb2c01 03"));
     let reason = BreakReason::parse("no").unwrap();
     let breaking = Break { lock: lock(), fence: Fence(300), reason, holder_is_dead: true };
-    check_op(Op::Break(breaking), &format!("05 {LOCK} fb2c01 {TEXT} 01"));
+    check_request(Op::Break(breaking), &format!("05 {LOCK} fb2c01 {TEXT} 01"));
     check_equal(&LinkCall::Cancel { number: 6 }, "01 06");
     check_equal(&LinkCall::GiveBack(give_back), &format!("02 {LOCK} fb2c01 03"));
     check_equal(&LinkCall::Ping, "03");
     let key = Caller::Key(KeyHash([0xcd; 32]));
     let hash = "cd".repeat(32);
-    check_read(&PeerCall::Lock(key, Op::Get(Get { lock: lock() })), &format!("00 01 {hash} 03 {LOCK}"));
+    check_call(PeerCall::decide(key, Op::Get(Get { lock: lock() })), &format!("0d 01 {hash} 03 {LOCK} 00"));
     let revoke = KeyChange::new(KeyName::parse("me").unwrap(), KeyAction::Revoke);
-    check_op(Op::Key(revoke), "06 026d65 07 6b657973006d65 02");
+    check_request(Op::Key(revoke), "06 026d65 07 6b657973006d65 02");
     check_call(PeerCall::Record { node_id: 2, member: member() }, &format!("02 02 {MEMBER}"));
     check_call(PeerCall::Restate, "03");
     check_call(PeerCall::Eligibility, "04");
@@ -386,19 +375,17 @@ fn changes_of_notes_and_their_outcomes_lie_in_these_bytes() {
 }
 
 #[test]
-fn a_change_of_rights_and_its_refusal_lie_in_these_bytes_and_need_level_six() {
+fn a_change_of_rights_and_its_refusal_lie_in_these_bytes() {
     use lockstead_core::{KeyRefusal, Scope};
-    let call =
-        |action| PeerCall::decide(Caller::Trusted, Op::Key(KeyChange::new(KeyName::parse("me").unwrap(), action)));
-    let set = call(KeyAction::Set { revision: 7, scopes: vec![Scope::parse("read:a").unwrap()], locks_max: Some(9) });
-    check_equal(&set, "0d 00 06 026d65 07 6b657973006d65 03 07 01 06726561643a61 0109 00");
+    let set = KeyAction::Set { revision: 7, scopes: vec![Scope::parse("read:a").unwrap()], locks_max: Some(9) };
+    let change = KeyChange::new(KeyName::parse("me").unwrap(), set);
+    check_request(Op::Key(change), "06 026d65 07 6b657973006d65 03 07 01 06726561643a61 0109");
     check_equal(&decided(Outcome::KeyRefused(KeyRefusal::OtherRevision(8))), "0e 0d 04 08 05");
-    assert_eq!([set.level(), call(KeyAction::Revoke).level()], [Level::SIX, Level::FLOOR]);
 }
 
 #[test]
-fn steps_and_their_outcomes_lie_in_these_bytes_and_need_level_six() {
-    use lockstead_core::{KeyName, Level, OwnerName, StepChange, StepId, StepReport};
+fn steps_and_their_outcomes_lie_in_these_bytes() {
+    use lockstead_core::{StepChange, StepId, StepReport};
     let (id, id_bytes) = (StepId(Token([0xab; 16])), "ab".repeat(16));
     let step = |change| Op::Step(lock(), OwnerName::parse("o").unwrap(), change);
     for (change, bytes) in [
@@ -418,21 +405,10 @@ fn steps_and_their_outcomes_lie_in_these_bytes_and_need_level_six() {
         check_equal(&decided(outcome), &format!("0e {bytes} 05"));
     }
     check_equal(&TermsView { is_released: true, ..TermsView::default() }, "0101 00 04");
-
-    let acquire = |owner: Option<&str>| {
-        let body = serde_json::json!({"name": "a", "owner": owner, "sequence": 7});
-        Op::Acquire(serde_json::from_value::<lockstead_api::AcquireRequest>(body).unwrap().check(60_000).unwrap())
-    };
-    let level = |ops| PeerCall::decide_all(Caller::Trusted, ops).level();
-    for newer in [step(StepChange::Find), acquire(Some("o"))] {
-        assert_eq!([level(vec![newer.clone()]), level(vec![acquire(None), newer])], [Level::SIX; 2]);
-    }
-    assert_eq!(level(vec![acquire(None); 2]), Level::FLOOR);
 }
 
 #[test]
-fn use_numbers_lie_in_these_bytes_and_need_level_six() {
-    use lockstead_core::Level;
+fn use_numbers_lie_in_these_bytes() {
     let call = |op| PeerCall::decide(Caller::Trusted, op);
     let release = |use_number| Op::Release(Release { lock: lock(), token: None, result: None, use_number });
     check_equal(&call(release(0)), &format!("0d 00 01 {LOCK} 00 00 00"));
@@ -442,13 +418,7 @@ fn use_numbers_lie_in_these_bytes_and_need_level_six() {
     let body = serde_json::json!({"name": "a", "new_use": true});
     let acquire = serde_json::from_value::<lockstead_api::AcquireRequest>(body).unwrap().check(60_000).unwrap();
     let acquire = Op::Acquire(Acquire { lock: lock(), ..acquire });
-    check_equal(&call(acquire.clone()), &format!("0d 00 00 {LOCK} fb3075 00 00 00 00 00 00 00 00 00 00 01 03"));
-
-    let level = |ops| PeerCall::decide_all(Caller::Trusted, ops).level();
-    for newer in [release(7), acquire] {
-        assert_eq!([level(vec![newer.clone()]), level(vec![release(0), newer])], [Level::SIX; 2]);
-    }
-    assert_eq!(level(vec![release(0); 2]), Level::FLOOR);
+    check_equal(&call(acquire), &format!("0d 00 00 {LOCK} fb3075 00 00 00 00 00 00 00 00 00 00 01 03"));
 }
 
 #[test]
@@ -485,13 +455,7 @@ fn swaps_lie_in_these_bytes() {
 
 #[test]
 fn outcomes_lie_in_these_bytes() {
-    let check_outcome = |outcome: Outcome, body: &str| {
-        let today = decided(outcome.clone());
-        let mut frame = Vec::new();
-        append_frame(&mut frame, &today).unwrap();
-        assert_eq!(decode::<PeerAnswer>(&frame[4..]).unwrap(), today);
-        check_read(&PeerAnswer::Decided { outcome, waited_ms: 5 }, &format!("00 {body} 05"));
-    };
+    let check_outcome = |outcome, body: &str| check_equal(&decided(outcome), &format!("0e {body} 05"));
     let grant = Grant {
         fence: Fence(300),
         token: Token([0xab; 16]),
@@ -514,10 +478,10 @@ fn outcomes_lie_in_these_bytes() {
         done: false,
         terms: TermsView::default(),
     };
-    let seen = "01 fb2c01 01026d65 00 01 fb2c01 07 00 01 00 00";
+    let seen = "01 fb2c01 01026d65 00 01 fb2c01 07 00 01 00 00 0101 00 00";
     let held =
         HeldBy { holders: vec![holder.clone()], queue_len: 4, hold_off_ms: 6, is_done: true, ..HeldBy::default() };
-    check_outcome(Outcome::Held(held), &format!("01 {seen} 04 06 01"));
+    check_outcome(Outcome::Held(held), &format!("01 {seen} 04 06 01 0000 00 00"));
     check_outcome(Outcome::LimitExceeded { what: Limited::Bytes, limit: 9, current: 8 }, "02 01 09 08");
     check_outcome(Outcome::RequestIdReused, "03");
     check_outcome(Outcome::Released, "04");
@@ -528,7 +492,7 @@ fn outcomes_lie_in_these_bytes() {
     check_outcome(Outcome::NotHolder, "06");
     let waiter = WaiterView { owner: None, waiting_ms: 2, metadata: Metadata::default(), terms: TermsView::default() };
     let view = LockView { holders: vec![holder], waiters: vec![waiter] };
-    check_outcome(Outcome::Got(view), &format!("07 {seen} 01 00 02 00"));
+    check_outcome(Outcome::Got(view), &format!("07 {seen} 01 00 02 00 0101 00 00"));
     check_outcome(Outcome::NotHeld, "08");
     check_outcome(Outcome::GaveBack, "09");
     check_outcome(Outcome::Broken(Broken { fence: Fence(300), left_ms: 7 }), "0a fb2c01 07");

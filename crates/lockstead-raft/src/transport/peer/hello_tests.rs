@@ -152,7 +152,7 @@ async fn an_empty_node_hears_that_its_id_was_a_member_with_another_directory() {
 
 #[tokio::test]
 async fn a_node_below_the_floor_or_the_mark_may_only_probe_or_learn_of_its_removal() {
-    for (marked, old, new) in [(1, "0.4.0+level.4", "0.5.0+level.5"), (6, "0.7.0+level.5", "9.0.0+level.6")] {
+    for (marked, old, new) in [(1, "0.7.0+level.5", "0.8.0+level.6"), (7, "0.8.0+level.6", "9.0.0+level.7")] {
         let host = host().with_retired(5);
         host.mark(Level(marked)).await.unwrap();
         let of = |version: &str, purpose| Hello { version: version.to_owned(), ..hello(purpose) };

@@ -358,7 +358,7 @@ async fn a_member_that_moved_is_dialed_at_its_new_address() {
 
 #[tokio::test]
 async fn a_node_below_the_floor_or_the_mark_gets_no_call() {
-    for (marked, version) in [(Level::ONE, "0.4.0+level.4"), (Level(6), "0.7.0+level.5")] {
+    for (marked, version) in [(Level::ONE, "0.7.0+level.5"), (Level(7), "0.8.0+level.6")] {
         let (script, links) = (Script::new().await, links(LinkTiming::default()));
         links.context.dialer.require(marked);
         let asking = links.ask(1, &script.member, PeerCall::Eligibility, PATIENCE, pending());

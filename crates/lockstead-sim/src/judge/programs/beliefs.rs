@@ -44,7 +44,7 @@ impl Judge {
         let call = self.end_call(number);
         self.say(call.serial, &format!("gets {}", short(fence)));
         if call.intent.is_repeatable {
-            self.check_repeatable_grant(call);
+            self.note_repeatable_grant(call);
         }
         let since = now();
         let belief =

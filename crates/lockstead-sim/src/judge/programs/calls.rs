@@ -1,12 +1,10 @@
 //! The checks of acquires: each ends in time, and its error is true.
 
-use lockstead_api::ErrorCode;
-use lockstead_core::Level;
 use lockstead_sim_client::{AcquireError, CallError};
 
 use super::{Intent, UseId};
 use crate::judge::calm::at_most_ms;
-use crate::judge::{Judge, Serial, position};
+use crate::judge::{Judge, Serial};
 use crate::report::Rule;
 use crate::tally::Rare;
 use crate::trace::{count, now};
@@ -75,9 +73,6 @@ impl Judge {
                 had_trouble
             }
             AcquireError::Call(CallError::OutcomeUnknown { .. }) => had_trouble,
-            AcquireError::Call(CallError::BadRequest(refusal)) if refusal.code() == ErrorCode::NeedsUpgrade => {
-                intent.is_repeatable && self.log.tables[position(self.log.index_before(began))].level() < Level::SIX
-            }
             _ => false,
         };
         if !is_true {

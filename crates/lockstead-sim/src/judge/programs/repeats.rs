@@ -1,12 +1,11 @@
 //! The uses that get a hold again, by an owner or by a request id that the program has chosen.
 
-use lockstead_core::{Fence, Level};
+use lockstead_core::Fence;
 
 use super::UseId;
 use super::beliefs::Belief;
 use super::calls::Call;
 use crate::judge::Judge;
-use crate::report::Rule;
 use crate::tally::Rare;
 use crate::trace::count;
 
@@ -29,11 +28,8 @@ impl Judge {
         }
     }
 
-    /// Checks that such a call is granted only where its use can be counted.
-    pub(super) fn check_repeatable_grant(&self, Call { serial, intent, .. }: Call) {
-        if self.table().level() < Level::SIX {
-            self.blame(Rule::Uses, serial, "has an owner or a chosen request id, and is granted below level 6");
-        }
+    /// Counts it if such a call gets a hold from before its program's last start.
+    pub(super) fn note_repeatable_grant(&self, Call { serial, intent, .. }: Call) {
         if self.programs.fates[&serial].granted_at < self.programs.machines[&intent.program].started {
             count(Rare::UseAfterRestart);
         }
