@@ -313,7 +313,6 @@ impl ErrorBody {
     #[must_use]
     pub fn integer(code: ErrorCode, field: &str, range: RangeInclusive<u64>, note: &str) -> Self {
         let (min, max) = range.into_inner();
-        // The clients of 0.7.0 take the longest TTL from these words.
         let mut body = Self::field(code, field, format!("an integer from {min} to {max}{note}"));
         body.error.min = Some(min);
         body.error.max = Some(max);

@@ -260,11 +260,8 @@ pub struct KeyBody {
     /// The key's name.
     pub key: String,
     /// Rises with each change of the key. A change of its rights has to name it.
-    // Nodes before 0.8.0 send neither this field nor the next.
-    #[serde(default)]
     pub revision: u64,
     /// Whether the key has no secret. Then programs use it by signing in with a JWT.
-    #[serde(default)]
     pub no_secret: bool,
     /// The key's permissions.
     pub allow: Vec<String>,

@@ -168,7 +168,6 @@ pub struct PastHold {
     #[serde(default)]
     pub broken_by: Option<String>,
     /// True if the break freed the lock at once.
-    #[serde(default)]
     pub holder_is_dead: bool,
     /// For a run of a scheduled job: when its period began.
     #[serde(default)]

@@ -108,7 +108,6 @@ ipAddresses: {{ concat (list "127.0.0.1" "::1") (.Values.tls.extraIPs | default 
 {{- define "lockstead.keys" -}}
 {{- $keys := deepCopy (.Values.keys | default dict) -}}
 {{- if and .Values.monitoring.serviceMonitor (ne .Values.tls.source "none") (not $keys.prometheus) -}}
-{{- /* Not read:/metrics: scopes can change only after `upgrade finish`, so the upgrade of an older release would fail. */ -}}
 {{- $_ := set $keys "prometheus" (dict "allow" (list "read:*")) -}}
 {{- end -}}
 {{- if and (.Values.backup).schedule (ne .Values.tls.source "none") (not (hasKey $keys "backup-cronjob")) -}}

@@ -34,7 +34,7 @@ impl ListArgs {
     }
 
     fn shows(&self, job: &JobBody) -> bool {
-        !self.wants_only_trouble() || (self.overdue && job.overdue) || (self.failed && job.failed != Some(false))
+        !self.wants_only_trouble() || (self.overdue && job.overdue) || (self.failed && job.failed)
     }
 }
 

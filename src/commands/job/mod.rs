@@ -218,8 +218,7 @@ fn state(job: &JobBody) -> &'static str {
         (false, false) if job.paused.is_some() => "paused",
         (false, true) => "running",
         (false, false) if is_declaration(&job.last_start) => "not run yet",
-        (false, false) if job.failed == Some(true) => "failed",
-        (false, false) if job.failed.is_none() && job.last_failure.is_some() => "unknown",
+        (false, false) if job.failed => "failed",
         (false, false) => "ok",
     }
 }

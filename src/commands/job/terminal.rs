@@ -79,7 +79,7 @@ pub(super) fn description(screen: Screen, job: &JobBody) -> String {
 fn state_words(job: &JobBody) -> Vec<&'static str> {
     let all = [
         (job.overdue, "overdue"),
-        (job.failed == Some(true), "failed"),
+        (job.failed, "failed"),
         (job.paused.is_some(), "paused"),
         (job.lock_paused.is_some(), LOCK_PAUSED),
         (job.running, "running"),
@@ -93,7 +93,7 @@ fn full_state(job: &JobBody) -> String {
 }
 
 fn tone(job: &JobBody) -> Tone {
-    if job.overdue || job.failed == Some(true) {
+    if job.overdue || job.failed {
         Tone::Trouble
     } else if job.paused.is_some() || job.lock_paused.is_some() {
         Tone::Warning

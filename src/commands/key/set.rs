@@ -1,13 +1,11 @@
 //! `lockstead key set`: other rights for an API key that programs are using.
 
 use clap::Args;
-use lockstead_client::Client;
 use lockstead_client::api::{KeyBody, SetKeyBody};
-use lockstead_core::Level;
 
 use super::{find, scope_warning, warn_of_mistakes};
 use crate::options::{Nodes, client};
-use crate::output::{Exit, Failure, escaped, say};
+use crate::output::{Failure, escaped, say};
 use crate::runtime::until_signal;
 
 #[derive(Args, Clone, Debug)]
@@ -49,7 +47,6 @@ pub(super) async fn run(args: SetKeyArgs) -> Result<(), Failure> {
         let unknown = || Failure::usage(format!("there is no key {:?}, or it was revoked", rights.key));
         let before = find(&client, &rights.key).await?.ok_or_else(unknown)?;
         refuse_slips(&before, &allow)?;
-        require_level(&client).await?;
         rights.revision = before.revision;
         client.set_key(&rights).await?;
         Ok::<_, Failure>(before)
@@ -70,19 +67,6 @@ pub(super) fn refuse_slips(before: &KeyBody, allow: &[String]) -> Result<(), Fai
         ))),
         _ => Ok(()),
     }
-}
-
-/// Fails unless the cluster can change a key's rights. A node of 0.7.0 would only say that it doesn't know the path.
-pub(super) async fn require_level(client: &Client) -> Result<(), Failure> {
-    if Level(client.upgrade_status().await?.outcome.level) >= Level::SIX {
-        return Ok(());
-    }
-    let message = format!(
-        "changing the scopes or the limit of a key needs a cluster at level {}. Upgrade all nodes, then run `lockstead \
-         upgrade finish`",
-        Level::SIX
-    );
-    Err(Failure::new(Exit::Refused, message))
 }
 
 /// Says which rights the key has after a change, and which scopes it has lost.

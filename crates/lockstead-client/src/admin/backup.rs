@@ -55,7 +55,7 @@ impl Client {
     /// # Errors
     /// [`CallError`], never an unknown outcome. [`CallError::OtherCluster`] if the endpoints belong to separate clusters.
     pub async fn backup(&self) -> Result<Backup, CallError> {
-        // Without a level, a node that is not upgraded yet would leave out what the lowest level can't store.
+        // Without a level, a newer node would send a format that this version can't read.
         let call = Call::get_any(format!("{BACKUP_PATH}?level={}", Level::NEWEST.0));
         let backup = self.take_backup(&call).await.map_err(of_a_read)?;
         let Backup { endpoint, age, .. } = &backup;

@@ -85,13 +85,7 @@ impl Client {
         let mut body = DeclareJobBody::default();
         (body.name, body.schedule, body.zone, body.zone_rule) = (name.to_owned(), schedule.to_owned(), zone, zone_rule);
         body.overdue_after_ms = overdue_after.map(unsigned_ms);
-        let reply: Reply<DeclareJobAnswer> = match self.post_to(DECLARE_JOB_PATH, &body).await {
-            Err(error) if error.refuses_field("zone_rule") => {
-                body.zone_rule = None;
-                self.post_to(DECLARE_JOB_PATH, &body).await?
-            }
-            reply => reply?,
-        };
+        let reply: Reply<DeclareJobAnswer> = self.post_to(DECLARE_JOB_PATH, &body).await?;
         pass_on(name, &reply.outcome.warnings);
         Ok(reply)
     }

@@ -122,11 +122,6 @@ pub enum CallError {
 }
 
 impl CallError {
-    /// Whether a node has refused this field of the request.
-    pub(crate) fn refuses_field(&self, field: &str) -> bool {
-        matches!(self, Self::BadRequest(refusal) if refusal.body.error.field.as_deref() == Some(field))
-    }
-
     /// Whether no node has answered, so that the same call may succeed later.
     pub(crate) fn is_unanswered(&self) -> bool {
         match self {
@@ -161,11 +156,7 @@ impl CallError {
 
     /// A request that is not sent because its options don't go together, refused as a node would refuse it.
     pub(crate) fn wrong(why: &str) -> Self {
-        Self::refusal(ErrorCode::InvalidField, why)
-    }
-
-    pub(crate) fn refusal(code: ErrorCode, why: &str) -> Self {
-        let body = ErrorBody::new(code, why);
+        let body = ErrorBody::new(ErrorCode::InvalidField, why);
         let raw = serde_json::to_vec(&body).unwrap_or_default().into();
         Self::BadRequest(Refusal { status: body.http_status(), body, raw })
     }

@@ -65,6 +65,7 @@ async fn a_guard_and_an_unconfirmed_success_say_how_the_hold_has_ended() {
     let ended = json!({
         "name": "l", "fence": 7, "owner": null, "mode": "exclusive", "metadata": {}, "names": ["l"], "permits": 1,
         "limit": 1, "acquired_at": "", "ended_at": "", "held_ms": 1, "waited_ms": 0, "why": "broken", "reason": "stuck",
+        "holder_is_dead": false,
     });
     let refusal = json!({"error": {"code": "not_holder", "message": "it was\nbroken", "ended": ended}}).to_string();
     let node = FakeNode::start(

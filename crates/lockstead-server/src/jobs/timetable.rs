@@ -39,7 +39,10 @@ pub enum ScheduleError {
     #[error("the time zone {0:?} is unknown: give an IANA name, such as Europe/Berlin or UTC")]
     UnknownZone(String),
     /// The rule of the host's clock can't be read.
-    #[error("zone_rule must be a POSIX time zone rule of at most 128 bytes, such as JST-9")]
+    #[error(
+        "zone_rule must be a POSIX time zone rule of at most 128 bytes, such as JST-9. A client takes it from the last \
+         line of /etc/localtime: repair that file, or give a zone"
+    )]
     MalformedRule,
     /// The host's clock is not in the zone that was guessed, and in no other that is known.
     #[error("this host's clock is not in the time zone {0:?} that its files name: give a zone, such as Europe/Berlin")]

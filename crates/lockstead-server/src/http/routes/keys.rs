@@ -127,7 +127,7 @@ async fn rotate<N: Locks>(
 ) -> HttpResult {
     let change = read(&shared.config, request, |body: RotateKeyBody| KeyChange::try_from(body)).await?;
     object.set(audited(&change));
-    // A leader of 0.7.0 doesn't check this, and a later one can't say why it refuses.
+    // The leader checks this too, but can't say why it refuses.
     if current(&shared, &change.name).await?.is_some_and(|key| key.hash_for_jwts().is_some()) {
         let message =
             "the key has no secret, because programs sign in to it with a JWT: create another key for a secret";
