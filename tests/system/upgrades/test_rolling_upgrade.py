@@ -91,6 +91,21 @@ def test_a_rollout_stops_at_its_first_node_while_the_cluster_is_below_the_floor(
             renew_at_each(cluster.nodes, grants)
 
 
+@pytest.mark.needs(LAST_RELEASE)
+def test_below_the_floor_a_refused_key_apply_keeps_the_old_secret(program, tmp_path):
+    options = restore_below_the_floor(tmp_path)
+    with Cluster(1, LAST_RELEASE.program, tmp_path / "cluster", speaks_tls=True, options=options) as cluster:
+        [node] = cluster.nodes
+        node.output(program, "key", "new", "app", "--allow=read:a")
+        before = node.ok("/v1/admin/keys")["keys"]
+        secret = tmp_path / "secret"
+        secret.write_text(f"lsk_{secrets.token_hex(32)}")
+        ran = node.run(program, "key", "apply", "app", f"--secret-file={secret}", "--allow=read:b")
+        assert ran.returncode == 77, ran
+        assert "lockstead upgrade finish" in ran.stderr
+        assert node.ok("/v1/admin/keys")["keys"] == before
+
+
 def restart_as(node: Node, binary: Path) -> None:
     node.shut_down()
     node.binary = binary
