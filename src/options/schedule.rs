@@ -27,10 +27,7 @@ pub(crate) fn quiet_timetable(expression: &str, zone: Option<&str>) -> Result<Ti
     } else {
         let unknown = || Failure::usage("this host's time zone has no name: give --zone, such as Europe/Berlin or UTC");
         let guess = host_zone().ok_or_else(unknown)?;
-        match Timetable::on_host(expression, &guess, host_zone_rule().as_deref(), now()) {
-            Err(ScheduleError::MalformedRule) => Timetable::new(expression, &guess),
-            timetable => timetable,
-        }
+        Timetable::on_host(expression, &guess, host_zone_rule().as_deref(), now())
     };
     let is_one_field = expression.split_whitespace().count() == 1 && !expression.starts_with('@');
     timetable.map_err(|error| match error {

@@ -124,10 +124,9 @@ def jobs_the_zone_is_that_of_the_host_and_a_retry_has_the_same_time(t):
 
 
 @case
-@not_for("cli", because="exec checks the zone itself, before it asks a node")
 def jobs_are_refused_on_a_host_whose_zone_file_is_damaged_unless_they_name_a_zone(t: Setting) -> None:
     """The zone's name is only a guess. Without the rule to check it, the job could get the periods of another zone."""
-    replace_file(t, "/etc/localtime", "TZif2\nnot a rule\n")
+    replace_file(t, "/etc/localtime", "TZif2\nnot-a-rule\n")
     client = t.client(TZ=":/etc/localtime")
     expect(client("with", name=t.lock(), work=0, schedule="@yearly"), error="refused", message=containing("zone_rule"))
     expect(client("with", name=t.lock(), work=0, **YEARLY), fence=FENCE)
