@@ -279,8 +279,8 @@ fn the_use_number_of_a_hold_lies_in_these_bytes() {
 
 #[test]
 #[should_panic(expected = "a record needs a higher level than its batch")]
-fn a_batch_of_level_5_takes_no_hold_with_steps() {
-    BatchEncoder::at_level(Level::FIVE, 3, LeaseTime(0)).push(&Record::Hold(hold_with_steps(two_steps())));
+fn a_batch_below_the_floor_takes_no_record() {
+    BatchEncoder::at_level(Level(Level::FLOOR.0 - 1), 3, LeaseTime(0)).push(&Record::Hold(hold()));
 }
 
 #[test]
