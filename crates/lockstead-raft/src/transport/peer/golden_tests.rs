@@ -212,6 +212,42 @@ fn calls_lie_in_these_bytes() {
         let ask = LinkCall::Ask { number: 6, call: SentCall::Owned(call), time_left_ms: 300 };
         check_equal(&ask, &format!("00 06 {body} fb2c01"));
     };
+    check_equal(&LinkCall::Cancel { number: 6 }, "01 06");
+    let give_back = GiveBack { lock: lock(), fence: Fence(300), term: 3 };
+    check_equal(&LinkCall::GiveBack(give_back), &format!("02 {LOCK} fb2c01 03"));
+    check_equal(&LinkCall::Ping, "03");
+    let key = Caller::Key(KeyHash([0xcd; 32]));
+    let hash = "cd".repeat(32);
+    check_call(PeerCall::decide(key, Op::Get(Get { lock: lock() })), &format!("0d 01 {hash} 03 {LOCK} 00"));
+    check_call(PeerCall::Record { node_id: 2, member: member() }, &format!("02 02 {MEMBER}"));
+    check_call(PeerCall::Restate, "03");
+    check_call(PeerCall::Eligibility, "04");
+    check_call(PeerCall::ReadPoint, "05");
+    check_call(PeerCall::Raise(Level::TWO), "07 02");
+    check_call(PeerCall::Mark(Level::TWO), "08 02");
+    check_call(PeerCall::Status, "09");
+    check_call(PeerCall::Progress, "0b");
+    check_call(PeerCall::History { upto: 1, offset: 2 }, "0c 01 02");
+    check_call(PeerCall::Dial(2), "0e 02");
+    check_call(PeerCall::Promote(2), "0f 02");
+    check_call(PeerCall::Priority, "10");
+    check_call(PeerCall::Script(crate::ScriptCall::Keep(vec![7])), "14 00 01 07");
+    check_call(PeerCall::Script(crate::ScriptCall::Find(vec![7])), "14 01 01 07");
+    check_call(PeerCall::Script(crate::ScriptCall::Flush), "14 02");
+    check_call(
+        PeerCall::Chains(QueuesAsk { lock: Some(lock()), ..QueuesAsk::of_all(9) }),
+        &format!("15 00 01 {LOCK} 09"),
+    );
+    check_call(PeerCall::Chains(QueuesAsk::of_all(9)), "15 00 00 09");
+    check_call(PeerCall::Refusals(vec![(lock(), 7)]), &format!("16 01 {LOCK} 07"));
+    let ask = TopAsk { readable: Readable::default(), prefix: no(), window_ms: 5, count: 6 };
+    check_call(PeerCall::Top(ask), &format!("13 00 {TEXT} 05 06"));
+    let gets = vec![Op::Get(Get { lock: lock() }); 2];
+    check_call(PeerCall::decide_all(Caller::Trusted, gets), &format!("11 00 02 03 {LOCK} 00 03 {LOCK} 00"));
+}
+
+#[test]
+fn common_requests_lie_in_these_bytes() {
     let acquire = Acquire {
         lock: lock(),
         ttl: Ttl::DEFAULT,
@@ -243,43 +279,12 @@ fn calls_lie_in_these_bytes() {
     check_request(renew(Proof::Owner(OwnerName::parse("me").unwrap())), &format!("02 {LOCK} 01 026d65 01 fb3075 00"));
     check_request(Op::Get(Get { lock: lock() }), &format!("03 {LOCK}"));
     let give_back = GiveBack { lock: lock(), fence: Fence(300), term: 3 };
-    check_request(Op::GiveBack(give_back.clone()), &format!("04 {LOCK} fb2c01 03"));
+    check_request(Op::GiveBack(give_back), &format!("04 {LOCK} fb2c01 03"));
     let reason = BreakReason::parse("no").unwrap();
     let breaking = Break { lock: lock(), fence: Fence(300), reason, holder_is_dead: true };
     check_request(Op::Break(breaking), &format!("05 {LOCK} fb2c01 {TEXT} 01"));
-    check_equal(&LinkCall::Cancel { number: 6 }, "01 06");
-    check_equal(&LinkCall::GiveBack(give_back), &format!("02 {LOCK} fb2c01 03"));
-    check_equal(&LinkCall::Ping, "03");
-    let key = Caller::Key(KeyHash([0xcd; 32]));
-    let hash = "cd".repeat(32);
-    check_call(PeerCall::decide(key, Op::Get(Get { lock: lock() })), &format!("0d 01 {hash} 03 {LOCK} 00"));
     let revoke = KeyChange::new(KeyName::parse("me").unwrap(), KeyAction::Revoke);
     check_request(Op::Key(revoke), "06 026d65 07 6b657973006d65 02");
-    check_call(PeerCall::Record { node_id: 2, member: member() }, &format!("02 02 {MEMBER}"));
-    check_call(PeerCall::Restate, "03");
-    check_call(PeerCall::Eligibility, "04");
-    check_call(PeerCall::ReadPoint, "05");
-    check_call(PeerCall::Raise(Level::TWO), "07 02");
-    check_call(PeerCall::Mark(Level::TWO), "08 02");
-    check_call(PeerCall::Status, "09");
-    check_call(PeerCall::Progress, "0b");
-    check_call(PeerCall::History { upto: 1, offset: 2 }, "0c 01 02");
-    check_call(PeerCall::Dial(2), "0e 02");
-    check_call(PeerCall::Promote(2), "0f 02");
-    check_call(PeerCall::Priority, "10");
-    check_call(PeerCall::Script(crate::ScriptCall::Keep(vec![7])), "14 00 01 07");
-    check_call(PeerCall::Script(crate::ScriptCall::Find(vec![7])), "14 01 01 07");
-    check_call(PeerCall::Script(crate::ScriptCall::Flush), "14 02");
-    check_call(
-        PeerCall::Chains(QueuesAsk { lock: Some(lock()), ..QueuesAsk::of_all(9) }),
-        &format!("15 00 01 {LOCK} 09"),
-    );
-    check_call(PeerCall::Chains(QueuesAsk::of_all(9)), "15 00 00 09");
-    check_call(PeerCall::Refusals(vec![(lock(), 7)]), &format!("16 01 {LOCK} 07"));
-    let ask = TopAsk { readable: Readable::default(), prefix: no(), window_ms: 5, count: 6 };
-    check_call(PeerCall::Top(ask), &format!("13 00 {TEXT} 05 06"));
-    let gets = vec![Op::Get(Get { lock: lock() }); 2];
-    check_call(PeerCall::decide_all(Caller::Trusted, gets), &format!("11 00 02 03 {LOCK} 00 03 {LOCK} 00"));
 }
 
 #[test]
@@ -615,6 +620,7 @@ fn no_bytes_that_pass_for_a_frame_can_stop_a_node() {
     calls_of_raft_lie_in_these_bytes();
     answers_of_raft_lie_in_these_bytes();
     calls_lie_in_these_bytes();
+    common_requests_lie_in_these_bytes();
     answers_lie_in_these_bytes();
     changes_of_the_membership_lie_in_these_bytes();
     answers_about_the_membership_lie_in_these_bytes();
