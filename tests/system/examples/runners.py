@@ -253,9 +253,12 @@ class GitLabShell(Run):
     def start_lines(self, lines: list[str], status: str) -> subprocess.Popen:
         predefined = {"CI_PROJECT_PATH": "acme/shop", "CI_PIPELINE_ID": str(self.number), "CI_JOB_STATUS": status}
         own = {name: Template(value).substitute(predefined) for name, value in self.pipeline["variables"].items()}
-        # The commands run in a subshell, with an empty pipe as their stdin. The parentheses are those of
-        # FF_USE_NEW_BASH_EVAL_STRATEGY. Without them, bash turns the exit code of every failure into 1.
-        script = f"trap exit HUP TERM\n: | (eval {shlex.quote('\n'.join(lines))})\n"
+        commands = f"eval {shlex.quote('\n'.join(lines))}"
+        # Before 19.1, this flag is off by default. Without the parentheses, bash turns every failure's exit code into 1.
+        if own.get("FF_USE_NEW_BASH_EVAL_STRATEGY") == "true":
+            commands = f"({commands})"
+        # The commands have an empty pipe as their stdin.
+        script = f"trap exit HUP TERM\n: | {commands}\n"
         return self.spawn([*self.SHELL, "-e"], script, self.variables | predefined | own)
 
     def send_cancel(self, shell: subprocess.Popen) -> None:
