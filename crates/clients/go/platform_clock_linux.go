@@ -9,6 +9,7 @@ import (
 
 // The clocks of clock_gettime(2).
 const (
+	clockMonotonic    = 1
 	clockMonotonicRaw = 4
 	clockBoottime     = 7
 )
@@ -24,21 +25,22 @@ func now() time.Duration {
 	return clock.read(time.Now(), func() time.Duration { return faster.read(clockGettime) })
 }
 
-// fasterClock follows whichever of two clocks is faster at the moment. NTP may slow CLOCK_BOOTTIME by 1/12, and a suspend
-// stops CLOCK_MONOTONIC_RAW.
+// fasterClock follows whichever of two clocks is faster at the moment. NTP may slow CLOCK_BOOTTIME by 1/12. The raw clock
+// is CLOCK_MONOTONIC_RAW, which has the hardware's speed, plus the time for which the machine was suspended.
 type fasterClock struct {
 	mu                    sync.Mutex
 	bootOffset, rawOffset time.Duration // how far this clock is ahead of each; they only grow
 }
 
 // read lets the offset of the slower clock catch up. Each offset comes from a reading that is later than the time it
-// catches up with. Otherwise a pause between two readings would count twice. That is the reason for the third reading.
+// catches up with. Otherwise a pause between two readings would count twice. That is the reason for the last reading.
 func (c *fasterClock) read(gettime func(id uintptr) time.Duration) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	byBoot := gettime(clockBoottime) + c.bootOffset
-	raw := gettime(clockMonotonicRaw)
-	c.rawOffset = max(c.rawOffset, byBoot-raw)
+	boot := gettime(clockBoottime)
+	suspended := boot - gettime(clockMonotonic)
+	raw := gettime(clockMonotonicRaw) + suspended
+	c.rawOffset = max(c.rawOffset, boot+c.bootOffset-raw)
 	moment := raw + c.rawOffset
 	c.bootOffset = max(c.bootOffset, moment-gettime(clockBoottime))
 	return moment

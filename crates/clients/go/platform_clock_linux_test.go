@@ -8,16 +8,19 @@ import (
 func TestClockFollowsTheFasterOfBoottimeAndRaw(t *testing.T) {
 	var clock fasterClock
 	for _, step := range []struct {
-		what            string
-		boot, raw, want time.Duration
+		what                       string
+		boot, monotonic, raw, want time.Duration
 	}{
-		{"at first", 100, 50, 100},
-		{"NTP slows the clock", 111, 62, 112},
-		{"the machine was suspended", 171, 62, 172},
-		{"NTP slows the clock after the suspend", 182, 74, 184},
-		{"NTP speeds up the clock", 195, 86, 197},
+		{"at first", 100, 60, 50, 100},
+		{"NTP slows the clock", 111, 71, 62, 112},
+		{"the machine was suspended", 171, 71, 62, 172},
+		{"NTP slows the clock after the suspend", 182, 82, 74, 184},
+		{"NTP speeds up the clock", 195, 95, 86, 197},
+		{"both a suspend and a slowed clock", 266, 106, 98, 269},
 	} {
-		readings := map[uintptr]time.Duration{clockBoottime: step.boot, clockMonotonicRaw: step.raw}
+		readings := map[uintptr]time.Duration{
+			clockBoottime: step.boot, clockMonotonic: step.monotonic, clockMonotonicRaw: step.raw,
+		}
 		if got := clock.read(func(id uintptr) time.Duration { return readings[id] }); got != step.want {
 			t.Errorf("%s: %v instead of %v", step.what, got, step.want)
 		}
@@ -25,7 +28,7 @@ func TestClockFollowsTheFasterOfBoottimeAndRaw(t *testing.T) {
 }
 
 func TestClockCountsAPauseBetweenTwoReadingsOnce(t *testing.T) {
-	for readingsBefore := 1; readingsBefore <= 3; readingsBefore++ {
+	for readingsBefore := 1; readingsBefore <= 4; readingsBefore++ {
 		var clock fasterClock
 		readings := 0
 		gettime := func(uintptr) time.Duration {

@@ -70,7 +70,8 @@ class Program:
 @pytest.fixture
 def program(kind, result, monkeypatch, proxy):
     program = Program(kind, result)
-    starts = {clock: time.clock_gettime(clock) for clock in (time.CLOCK_BOOTTIME, time.CLOCK_MONOTONIC_RAW)}
+    clocks = time.CLOCK_BOOTTIME, time.CLOCK_MONOTONIC, time.CLOCK_MONOTONIC_RAW
+    starts = {clock: time.clock_gettime(clock) for clock in clocks}
     monkeypatch.setattr(time, "clock_gettime", lambda clock: starts[clock] + program.skipped)
     program.connect(proxy)
     yield program

@@ -23,17 +23,18 @@ def now_with(clock_gettime):
 def test_a_suspend_counts_and_hides_no_later_slewing():
     readings = {}
     now = now_with(readings.get)
-    for what, boot, raw, expected in [
-        ("at first", 100, 50, 100),
-        ("NTP slows the clock", 111, 62, 112),
-        ("the machine was suspended", 171, 62, 172),
-        ("NTP slows the clock after the suspend", 182, 74, 184),
+    for what, boot, monotonic, raw, expected in [
+        ("at first", 100, 60, 50, 100),
+        ("NTP slows the clock", 111, 71, 62, 112),
+        ("the machine was suspended", 171, 71, 62, 172),
+        ("NTP slows the clock after the suspend", 182, 82, 74, 184),
+        ("both a suspend and a slowed clock", 253, 93, 86, 256),
     ]:
-        readings.update({time.CLOCK_BOOTTIME: boot, time.CLOCK_MONOTONIC_RAW: raw})
+        readings.update({time.CLOCK_BOOTTIME: boot, time.CLOCK_MONOTONIC: monotonic, time.CLOCK_MONOTONIC_RAW: raw})
         assert now() == expected, what
 
 
-@pytest.mark.parametrize("readings_before", [1, 2, 3])
+@pytest.mark.parametrize("readings_before", [1, 2, 3, 4])
 def test_a_switch_to_another_thread_between_two_readings_counts_once(readings_before):
     seconds = itertools.chain([0] * readings_before, itertools.repeat(1))
     now = now_with(lambda _: next(seconds))

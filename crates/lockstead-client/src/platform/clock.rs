@@ -1,4 +1,4 @@
-//! The client's own clock: how much time has surely passed at most.
+//! The client's own clock. It gives an upper bound on the time that has passed, so that a holder stops early rather than late.
 
 use std::time::Duration;
 
@@ -8,11 +8,13 @@ use crate::platform::os::read_clocks;
 
 /// A moment on this machine, read on two clocks at once.
 ///
-/// A suspended machine stops `CLOCK_MONOTONIC_RAW`, a wrongly disciplined one bends `CLOCK_BOOTTIME`. Whoever counts on
-/// a hold takes the larger of the two lengths, so that it gives up too early rather than too late.
+/// Both count while the machine is suspended. NTP may correct the speed of the first, but may also slow it down. It can't
+/// change the second, which runs at the hardware's speed. A holder takes the larger of the two lengths.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Moment {
-    suspend_aware: Duration,
+    /// `CLOCK_BOOTTIME`.
+    slewed: Duration,
+    /// `CLOCK_MONOTONIC_RAW`, plus the time for which the machine was suspended.
     raw: Duration,
 }
 
@@ -20,20 +22,21 @@ impl Moment {
     /// Reads both clocks.
     #[must_use]
     pub fn now() -> Self {
-        let [suspend_aware, raw] = read_clocks();
-        Self { suspend_aware, raw }
+        let [boottime, monotonic, raw] = read_clocks();
+        // In this order, a pause between two readings gives a time within that pause.
+        Self { slewed: boottime, raw: (raw + boottime).saturating_sub(monotonic) }
     }
 
     /// The time from `earlier` to this moment on the clock that says more; zero if it is not earlier.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
-        let suspend_aware = self.suspend_aware.saturating_sub(earlier.suspend_aware);
-        suspend_aware.max(self.raw.saturating_sub(earlier.raw))
+        let slewed = self.slewed.saturating_sub(earlier.slewed);
+        slewed.max(self.raw.saturating_sub(earlier.raw))
     }
 
     #[cfg(test)]
-    pub(crate) fn from_ms(suspend_aware_ms: u64, raw_ms: u64) -> Self {
-        Self { suspend_aware: Duration::from_millis(suspend_aware_ms), raw: Duration::from_millis(raw_ms) }
+    pub(crate) fn from_ms(slewed_ms: u64, raw_ms: u64) -> Self {
+        Self { slewed: Duration::from_millis(slewed_ms), raw: Duration::from_millis(raw_ms) }
     }
 }
 
@@ -49,7 +52,7 @@ mod tests {
     #[test]
     fn elapsed_time_is_the_larger_of_the_two_clocks() {
         let start = Moment::from_ms(1_000, 1_000);
-        assert_eq!(Moment::from_ms(9_000, 1_500).since(start), Duration::from_secs(8), "a suspended machine");
+        assert_eq!(Moment::from_ms(9_000, 1_500).since(start), Duration::from_secs(8), "slow hardware");
         assert_eq!(Moment::from_ms(1_500, 3_000).since(start), Duration::from_secs(2), "a slowed clock");
         assert_eq!(Moment::from_ms(0, 0).since(start), Duration::ZERO, "never negative");
     }
@@ -58,6 +61,6 @@ mod tests {
     fn the_clocks_of_this_machine_do_not_run_backwards() {
         let earlier = Moment::now();
         assert!(Moment::now().since(earlier) < Duration::from_mins(1));
-        assert!(earlier.suspend_aware > Duration::ZERO && earlier.raw > Duration::ZERO);
+        assert!(earlier.slewed > Duration::ZERO && earlier.raw > Duration::ZERO);
     }
 }

@@ -1,6 +1,8 @@
 //! The calls that differ between Linux, macOS and Windows.
 //!
-//! `read_clocks` reads the two clocks of a [`crate::Moment`]. The first counts while the machine is suspended.
+//! `read_clocks` reads the clocks from which a [`crate::Moment`] is made: `CLOCK_BOOTTIME`, `CLOCK_MONOTONIC` and
+//! `CLOCK_MONOTONIC_RAW`, in this order. The first two differ by the time for which the machine was suspended. On other
+//! systems, both of those count while it is suspended.
 
 #[cfg(unix)]
 pub(crate) use unix::{has_few_descriptors_left, host_name, read_clocks};
@@ -25,10 +27,10 @@ mod unix {
     use rustix::time::{ClockId, clock_gettime};
 
     #[cfg(target_os = "linux")]
-    const CLOCKS: [ClockId; 2] = [ClockId::Boottime, ClockId::MonotonicRaw];
+    const CLOCKS: [ClockId; 3] = [ClockId::Boottime, ClockId::Monotonic, ClockId::MonotonicRaw];
     /// On macOS, `CLOCK_MONOTONIC` goes on while the system is asleep: see `clock_gettime(3)`. `Instant` does not.
     #[cfg(not(target_os = "linux"))]
-    const CLOCKS: [ClockId; 2] = [ClockId::Monotonic; 2];
+    const CLOCKS: [ClockId; 3] = [ClockId::Monotonic; 3];
     const FEW_DESCRIPTORS: u64 = 32;
 
     /// A new file descriptor always has the lowest number that is free.
@@ -40,7 +42,7 @@ mod unix {
         }
     }
 
-    pub(crate) fn read_clocks() -> [Duration; 2] {
+    pub(crate) fn read_clocks() -> [Duration; 3] {
         CLOCKS.map(|clock| clock_gettime(clock).try_into().unwrap_or_default())
     }
 
@@ -58,12 +60,13 @@ mod windows {
     use crate::platform::endpoint::EndpointError;
 
     /// `Instant` reads `QueryPerformanceCounter`, which counts standby and hibernation: see Microsoft's "Acquiring
-    /// high-resolution time stamps". Its value is private, so it can't be compared between processes, and the second clock
+    /// high-resolution time stamps". Its value is private, so it can't be compared between processes, and the last clock
     /// is the wall clock. A step of that may end a lease early, but can't lengthen it within one process.
-    pub(crate) fn read_clocks() -> [Duration; 2] {
+    pub(crate) fn read_clocks() -> [Duration; 3] {
         #[expect(clippy::disallowed_methods, reason = "this is the platform clock")]
         static ORIGIN: LazyLock<(Duration, Instant)> = LazyLock::new(|| (wall_time(), Instant::now()));
-        [ORIGIN.0 + ORIGIN.1.elapsed(), wall_time()]
+        let counter = ORIGIN.0 + ORIGIN.1.elapsed();
+        [counter, counter, wall_time()]
     }
 
     fn wall_time() -> Duration {
@@ -99,7 +102,7 @@ mod tests {
     fn the_clocks_for_windows_count_a_pause_and_have_an_origin_that_all_processes_share() {
         let (before, pause) = (read_clocks(), Duration::from_millis(5));
         std::thread::sleep(pause);
-        let [counter, wall] = read_clocks();
+        let [counter, _, wall] = read_clocks();
         assert!(counter >= before[0] + pause && counter.abs_diff(wall) < Duration::from_mins(1));
     }
 

@@ -25,7 +25,7 @@ pub(crate) mod os {
 
     use super::process::machine;
 
-    pub(crate) fn read_clocks() -> [Duration; 2] {
+    pub(crate) fn read_clocks() -> [Duration; 3] {
         machine().read_clocks()
     }
 

@@ -15,8 +15,8 @@ use super::connect::Socket;
 
 /// The machine that a client runs on.
 pub trait Machine: Send + Sync {
-    /// The clock that counts while the machine is suspended, and the one that doesn't.
-    fn read_clocks(&self) -> [Duration; 2];
+    /// `CLOCK_BOOTTIME`, `CLOCK_MONOTONIC` and `CLOCK_MONOTONIC_RAW`.
+    fn read_clocks(&self) -> [Duration; 3];
 
     /// Random bits.
     fn random(&self) -> u64;

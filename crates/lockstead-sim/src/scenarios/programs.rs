@@ -85,8 +85,8 @@ fn a_guard_with_a_chosen_request_id_outlasts_an_earlier_release_that_is_still_on
 /// The judge checks the guard's deadline, and that its caller hears of the loss on time.
 #[test]
 fn a_guard_whose_clock_is_slowed_down_is_lost_on_time() {
-    // The last sleep before the loss has another length with each TTL.
-    for ttl_ms in [3_000, 3_400, 3_800] {
+    // The last sleep before the loss has another length with each TTL. A suspend must not hide the slewing.
+    for (ttl_ms, suspended_ms) in [(3_000, 0), (3_400, 0), (3_800, 0), (3_800, 500)] {
         play(Plan { programs: 1, ..Plan::plain(1) }, async move |stage| {
             let world = &stage.world;
             let program = world.programs().start;
@@ -102,6 +102,9 @@ fn a_guard_whose_clock_is_slowed_down_is_lost_on_time() {
             stage.until("the lock is granted", 1_000, || stage.is_held("a")).await;
             sleep_ms(100).await;
             let _cut = stage.partition(&[program], &[1]);
+            world.program(program).freeze = Some(Freeze::Suspended);
+            sleep_ms(suspended_ms).await;
+            world.program(program).freeze = None;
             stage.until("the lock expires", ttl_ms, || !stage.is_held("a")).await;
             assert!(has_line(|line| line.contains("has lost")));
         });

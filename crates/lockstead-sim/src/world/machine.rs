@@ -153,7 +153,11 @@ impl Clocks {
 
     /// `CLOCK_MONOTONIC`, by which timers run.
     pub(super) fn monotonic_ms(&self) -> u64 {
-        self.with_slew(&self.awake_ns) / 1_000_000
+        self.monotonic_us() / 1_000
+    }
+
+    pub(super) fn monotonic_us(&self) -> u64 {
+        self.with_slew(&self.awake_ns) / 1_000
     }
 
     fn with_slew(&self, count_ns: &AtomicU64) -> u64 {

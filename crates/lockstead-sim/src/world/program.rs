@@ -73,9 +73,9 @@ impl Drop for Program {
 }
 
 impl client::Machine for Devices {
-    fn read_clocks(&self) -> [Duration; 2] {
+    fn read_clocks(&self) -> [Duration; 3] {
         let clocks = self.clocks.elapsed();
-        [clocks.boottime_us, clocks.monotonic_raw_us].map(Duration::from_micros)
+        [clocks.boottime_us, self.clocks.monotonic_us(), clocks.monotonic_raw_us].map(Duration::from_micros)
     }
 
     fn random(&self) -> u64 {

@@ -77,17 +77,18 @@ _raw_offset = 0.0
 def now() -> float:
     """Seconds on a clock that never goes back, and that counts while the machine is suspended.
 
-    On Linux, NTP may slow CLOCK_BOOTTIME by 1/12, and a suspend stops CLOCK_MONOTONIC_RAW. So this clock follows
-    whichever is faster at the moment, and the offset of the other one catches up. Its times mean nothing to another
-    process.
+    On Linux, NTP may slow CLOCK_BOOTTIME by 1/12. The raw clock is CLOCK_MONOTONIC_RAW, which has the hardware's speed,
+    plus the time for which the machine was suspended. This clock follows whichever of the two is faster at the moment,
+    and the offset of the other one catches up. Its times mean nothing to another process.
     """
     global _boot_offset, _raw_offset
     if sys.platform == "linux":
         # Each offset comes from a reading that is later than the time it catches up with. Otherwise a pause between two
-        # readings, as for another thread, would count twice. That is the reason for the third reading.
-        by_boot = time.clock_gettime(time.CLOCK_BOOTTIME) + _boot_offset
-        raw = time.clock_gettime(time.CLOCK_MONOTONIC_RAW)
-        if (offset := by_boot - raw) > _raw_offset:
+        # readings, as for another thread, would count twice. That is the reason for the last reading.
+        boot = time.clock_gettime(time.CLOCK_BOOTTIME)
+        suspended = boot - time.clock_gettime(time.CLOCK_MONOTONIC)
+        raw = time.clock_gettime(time.CLOCK_MONOTONIC_RAW) + suspended
+        if (offset := boot + _boot_offset - raw) > _raw_offset:
             _raw_offset = offset
         moment = raw + _raw_offset
         if (offset := moment - time.clock_gettime(time.CLOCK_BOOTTIME)) > _boot_offset:
