@@ -18,6 +18,7 @@ use InvalidArgumentException;
 final class JobsZone
 {
     private const LOCALTIME = '/etc/localtime';
+    private const TIMEZONE = '/etc/timezone';
     /** Matches Europe/Berlin, UTC and EST5EDT, but neither a path nor a POSIX rule such as CET-1CEST. */
     private const NAME = '~\A:?(?:posix/|right/)?([A-Za-z_-]+(?:/[\w+-]+)*|[ECMP]ST\d[ECMP]DT)\z~';
     private const FILE_BYTES_MAX = 256 * 1024;
@@ -42,8 +43,7 @@ final class JobsZone
         if (PHP_OS_FAMILY === 'Windows') {
             return new self(self::ofWindows() ?? throw self::unknown());
         }
-        // PHP remembers where a link has led, and would give the old zone's rule with the new name.
-        clearstatcache(true, self::LOCALTIME);
+        Environment::forgetStaleLinks(self::LOCALTIME);
         $name = $warnings->during(static fn (): ?string => self::ofSystem($warnings)) ?? throw self::unknown();
         $rule = $warnings->during(self::rule(...));
         return new self($name, $rule === 'UTC0' && in_array($name, ['UTC', 'Etc/UTC'], true) ? null : $rule);
@@ -71,8 +71,13 @@ final class JobsZone
             return 'UTC';
         }
         $target = $isLink ? (string) readlink(self::LOCALTIME) : '';
-        return self::nameIn(explode('zoneinfo/', $target, 2)[1] ?? '')
-            ?? self::nameIn(trim((string) file_get_contents('/etc/timezone')));
+        return self::nameIn(explode('zoneinfo/', $target, 2)[1] ?? '') ?? self::ofTimezoneFile();
+    }
+
+    private static function ofTimezoneFile(): ?string
+    {
+        Environment::forgetStaleLinks(self::TIMEZONE);
+        return self::nameIn(trim((string) file_get_contents(self::TIMEZONE)));
     }
 
     private static function rule(): ?string

@@ -55,6 +55,7 @@ final class TransportCredentials
     /** OpenSSL reads the file only for a connection, and its error would look like the fault of the node. */
     public static function checkCa(string $ca): void
     {
+        Environment::forgetStaleLinks($ca);
         if (!is_readable($ca)) {
             throw new InvalidArgumentException("The certificates to trust can't be read from $ca");
         }
@@ -76,6 +77,10 @@ final class TransportCredentials
      */
     public function otherThan(array $refused): ?TransportKey
     {
+        if ($this->path !== '') {
+            // In a thread-safe build of PHP, is_file() uses the remembered target too.
+            Environment::forgetStaleLinks($this->path);
+        }
         try {
             // A pipe can be read only once.
             $this->current = is_file($this->path) ? TransportKey::fromFile($this->path) : $this->current;

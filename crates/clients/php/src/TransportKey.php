@@ -34,6 +34,7 @@ final class TransportKey
         if (preg_match('~^[^\w./]*(lsk_|eyJ)~', $path) && !file_exists($path)) {
             throw new InvalidArgumentException('keyFile or LOCKSTEAD_KEY_FILE must be a path, not the key itself');
         }
+        Environment::forgetStaleLinks($path);
         $warnings = new Warnings();
         $text = $warnings->during(
             static fn (): mixed => file_get_contents($path, length: self::FILE_BYTES_MAX + 1),
