@@ -82,7 +82,7 @@ def test_without_lookup_the_server_refuses_to_replace_the_ca_and_the_keys(releas
     second = sync()
     assert secrets() == first
     assert second.returncode != 0
-    assert "immutable" in second.stderr
+    assert "field is immutable" in second.stderr
 
 
 @both_helms

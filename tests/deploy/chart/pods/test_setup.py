@@ -35,13 +35,13 @@ def test_under_helm_template_a_cluster_is_created_only_in_time_and_keeps_its_ca(
     cluster.add_volumes(4)
     assert sync().returncode == 0
     wait_for("the nodes to wait", lambda: all("--bootstrap-until" in cluster.log(ordinal) for ordinal in range(3)))
-    assert "immutable" in sync("bootstrapUntil=2999-01-01T00:00:00Z").stderr
+    assert "field is immutable" in sync("bootstrapUntil=2999-01-01T00:00:00Z").stderr
     cluster.kubectl("delete", "pods", "--all")
     founders = cluster.settled(3)
     key = cluster.as_admin("lockstead key new jobs --allow 'acquire:jobs/*'").stdout.strip().encode()
     with cluster.holding(key):
         # The time is in the past again. A new pod reads the Secrets afresh, and must be able to join.
-        assert "immutable" in sync().stderr
+        assert "field is immutable" in sync().stderr
         cluster.lose_volume(2)
         assert cluster.settled(3)[2] != founders[2]
 
@@ -54,14 +54,17 @@ def test_a_new_ca_keeps_the_locks_and_leaves_no_key_to_a_thief(cluster):
     cluster.file("stolen.pem", cluster.secret("admin")["tls-combined.pem"])
     made = cluster.as_admin("lockstead key new thief --allow 'acquire:jobs/*'").stdout.strip().encode()
     stolen = cluster.secret("key-jobs")["key"]
+    as_thief = "LOCKSTEAD_CERT=stolen.pem lockstead key list --timeout 3s"
+    cluster.as_admin(as_thief)
 
-    cluster.shell(printed(*place))
+    cluster.shell(printed(*place, 0))
+    cluster.shell(printed(*place, 1))
     assert cluster.settled(1) == only
     cluster.as_admin("lockstead key revoke thief; lockstead key rotate jobs --overlap 0")
     cluster.kubectl("delete", f"secret/{cluster.name}-key-jobs")
     cluster.shell(mentioned(*place, "helm upgrade"))
     cluster.client().renew("jobs/kept", token)
-    assert cluster.as_admin("LOCKSTEAD_CERT=stolen.pem lockstead key list --timeout 3s", check=False).returncode != 0
+    assert cluster.as_admin(as_thief, check=False).returncode != 0
     for key in made, stolen:
         with pytest.raises(lockstead.Refused):
             cluster.client(key).acquire("jobs/other")
