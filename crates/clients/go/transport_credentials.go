@@ -18,7 +18,7 @@ import (
 const keyFileBytesMax = 8192 + 64
 
 var (
-	keyAsPath     = regexp.MustCompile(`^[^\w./]*(lsk_[^./\\]{29,}|eyJ[^/\\]{29,})$`)
+	keyAsPath     = regexp.MustCompile(`^[^\w./]*lsk_[^./\\]{29,}$|\beyJ[^/\\]{29,}$`)
 	wellFormedKey = regexp.MustCompile(`^(lsk_|eyJ)[!-~]*$`)
 )
 
@@ -105,13 +105,16 @@ func readKeyFile(path string) (string, error) {
 }
 
 func readCAFile(path string) (*x509.CertPool, error) {
+	if keyAsPath.MatchString(path) {
+		return nil, errors.New("the CA file is a key, not a path: put it into LOCKSTEAD_KEY")
+	}
 	content, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("can't read the CA file: %w", err)
 	}
 	trusted := x509.NewCertPool()
 	if !trusted.AppendCertsFromPEM([]byte(withoutByteOrderMarks(content))) {
-		return nil, errors.New("a CA file must have a certificate as PEM in UTF-8, with LF or CRLF")
+		return nil, fmt.Errorf("the CA file %s must have a certificate as PEM in UTF-8, with LF or CRLF", path)
 	}
 	return trusted, nil
 }

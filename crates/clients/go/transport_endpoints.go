@@ -6,10 +6,13 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 )
+
+var jwtAsAddress = regexp.MustCompile(`\beyJ[\w.-]{32}`)
 
 // readEndpoints returns the addresses in a list, each once and in its normal form. All have the same scheme.
 func readEndpoints(list string, logger *slog.Logger) ([]string, error) {
@@ -18,6 +21,9 @@ func readEndpoints(list string, logger *slog.Logger) ([]string, error) {
 		if list, isSet = os.LookupEnv("LOCKSTEAD_ENDPOINTS"); !isSet {
 			list = "http://127.0.0.1:7401"
 		}
+	}
+	if jwtAsAddress.MatchString(list) {
+		return nil, errors.New("lockstead: endpoints or LOCKSTEAD_ENDPOINTS has a JWT in place of an address: give it as the key")
 	}
 	var addresses []string
 	for i, item := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {

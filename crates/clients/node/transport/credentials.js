@@ -77,18 +77,37 @@ function bare(key) {
   return key.trim().replace(/^(["'])(.*)\1$/, "$2");
 }
 
+/**
+ * A path for an error message. People give a key in place of a path.
+ *
+ * @param {string | URL} file
+ */
+function shown(file) {
+  return String(file).replace(/(lsk_|eyJ)[\w.-]{32,}/g, "$1…");
+}
+
+/**
+ * Replaces an error of `fs`, which has the whole path.
+ *
+ * @param {string} what
+ * @param {string | URL} file
+ * @param {unknown} error
+ */
+function unreadable(what, file, error) {
+  const { code } = /** @type {NodeJS.ErrnoException} */ (error);
+  const message = `${what} ${shown(file)} can't be read (${code})`;
+  return Object.assign(new Error(message), { code });
+}
+
 /** @param {string | URL} file */
 function readKey(file) {
-  // People mix up the key and its file.
-  const shown = String(file).replace(/(lsk_|eyJ)[\w.-]{32,}/g, "$1…");
   /** @param {string} why */
-  const unusable = (why) => new Error(`the key file ${shown} ${why}`);
+  const unusable = (why) => new Error(`the key file ${shown(file)} ${why}`);
   let bytes;
   try {
     bytes = readStart(file, FILE_BYTES_MAX + 1);
   } catch (error) {
-    const { code } = /** @type {NodeJS.ErrnoException} */ (error);
-    throw Object.assign(unusable(`can't be read (${code})`), { code });
+    throw unreadable("the key file", file, error);
   }
   if (bytes.length > FILE_BYTES_MAX) {
     throw unusable(
@@ -138,7 +157,12 @@ function trusting(file) {
   // Nodes want P-256. Offering it first saves a round trip, which on a blocked
   // event loop would take the handshake beyond the 10 s that a node allows.
   const ecdhCurve = "P-256:X25519:P-384:P-521";
-  const ca = new util.TextDecoder().decode(fs.readFileSync(file)).trim();
+  let ca;
+  try {
+    ca = new util.TextDecoder().decode(fs.readFileSync(file)).trim();
+  } catch (error) {
+    throw unreadable("the CA file", file, error);
+  }
   try {
     // TLS itself would take a file without a certificate in silence.
     new crypto.X509Certificate(ca);

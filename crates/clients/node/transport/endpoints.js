@@ -22,6 +22,11 @@ function parseEndpoints(endpoints, log) {
     );
   }
   const all = parts.join(",");
+  if (/\beyJ[\w.-]{32}/.test(all)) {
+    throw new TypeError(
+      "endpoints or LOCKSTEAD_ENDPOINTS has a JWT in place of an address: give it as the key",
+    );
+  }
   const items = all.split(/[\s,]+/).filter(Boolean);
   // A password with a comma in it is split, so no item is safe to show.
   const mayShow = !/[@?#]/.test(all);

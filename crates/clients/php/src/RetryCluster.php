@@ -22,7 +22,7 @@ final class RetryCluster
         public readonly RetryNodes $nodes,
         public readonly float $timeout,
         public readonly TransportCredentials $credentials,
-        private readonly string $ca,
+        #[\SensitiveParameter] private readonly string $ca,
         public readonly Log $log,
     ) {
         if ($nodes->isSecure && $ca !== '') {

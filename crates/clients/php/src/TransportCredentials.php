@@ -53,8 +53,9 @@ final class TransportCredentials
     }
 
     /** OpenSSL reads the file only for a connection, and its error would look like the fault of the node. */
-    public static function checkCa(string $ca): void
+    public static function checkCa(#[\SensitiveParameter] string $ca): void
     {
+        TransportKey::refuseAsPath('ca or LOCKSTEAD_CA', $ca);
         Environment::forgetStaleLinks($ca);
         if (!is_readable($ca)) {
             throw new InvalidArgumentException("The certificates to trust can't be read from $ca");

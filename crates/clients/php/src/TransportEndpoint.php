@@ -53,6 +53,9 @@ final class TransportEndpoint
     public static function listFrom(#[\SensitiveParameter] string|array $endpoints): array
     {
         $text = implode(',', array_map(self::item(...), is_array($endpoints) ? $endpoints : [$endpoints]));
+        if (preg_match('/\beyJ[\w.-]{32}/', $text) === 1) {
+            throw new InvalidArgumentException("The endpoints can't have a JWT. Give it as the key");
+        }
         // Before the split, because a password may contain a comma.
         if (str_contains($text, '@')) {
             throw new InvalidArgumentException("The endpoints can't have a user or a password. Use key instead");

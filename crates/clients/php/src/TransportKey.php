@@ -29,11 +29,19 @@ final class TransportKey
     }
 
     /** @throws InvalidArgumentException */
+    public static function refuseAsPath(string $setting, #[\SensitiveParameter] string $path): void
+    {
+        // With open_basedir, the warning of file_exists() would show the path.
+        $exists = static fn (): bool => file_exists($path);
+        if (preg_match('~^[^\w./]*lsk_|\beyJ~', $path) && !(new Warnings())->during($exists)) {
+            throw new InvalidArgumentException("$setting must be the path of a file, not the key itself");
+        }
+    }
+
+    /** @throws InvalidArgumentException */
     public static function fromFile(#[\SensitiveParameter] string $path): self
     {
-        if (preg_match('~^[^\w./]*(lsk_|eyJ)~', $path) && !file_exists($path)) {
-            throw new InvalidArgumentException('keyFile or LOCKSTEAD_KEY_FILE must be a path, not the key itself');
-        }
+        self::refuseAsPath('keyFile or LOCKSTEAD_KEY_FILE', $path);
         Environment::forgetStaleLinks($path);
         $warnings = new Warnings();
         $text = $warnings->during(

@@ -42,6 +42,7 @@ class Access:
             return
 
         self.key = _read(self._file) if self._file else _checked(self.key, "the key")
+        _refuse_key_as_path("the CA file", ca)
         try:
             self.tls = ssl.create_default_context(cafile=ca or None)
         except ssl.SSLError as error:  # Its text doesn't show a `filename`.
@@ -65,9 +66,13 @@ class Access:
         return False
 
 
+def _refuse_key_as_path(what: str, file: str) -> None:
+    if re.search(r"^[^\w./]*lsk_|\beyJ", file) and not os.path.exists(file):
+        raise ValueError(f"{what} must be the path of a file, not the key itself")
+
+
 def _read(file: str) -> str:
-    if re.match(r"[^\w./]*(lsk_|eyJ)", file) and not os.path.exists(file):
-        raise ValueError("the key file must be the path of a file, not the key itself")
+    _refuse_key_as_path("the key file", file)
     try:
         with open(file, "rb") as opened:
             content = opened.read(KEY_FILE_BYTES_MAX + 1)

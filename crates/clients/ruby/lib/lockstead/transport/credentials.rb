@@ -70,7 +70,7 @@ module Lockstead
 
     def read
       return unless @file
-      raise ArgumentError, 'the key file must be the path of a file, not the key itself' if key_as_path?
+      raise ArgumentError, 'the key file must be the path of a file, not the key itself' if key_as_path?(@file)
 
       bytes = File.binread(@file, KEY_BYTES_MAX + 1).to_s
       if bytes.size > KEY_BYTES_MAX
@@ -86,13 +86,14 @@ module Lockstead
       raise ArgumentError, "the key file #{@file} can't be read: #{e.class.new.message}"
     end
 
-    def key_as_path? = @file.b.match?(%r{\A[^\w./]*(lsk_|eyJ)}) && !File.exist?(@file)
+    def key_as_path?(file) = file.b.match?(%r{\A[^\w./]*lsk_|\beyJ}) && !File.exist?(file)
 
     # Editors on Windows write a BOM.
     def decode(bytes) = String.new(bytes, encoding: Encoding::UTF_8).scrub.delete_prefix("\uFEFF")
 
     def load_certificates(file)
       return unless file
+      raise ArgumentError, 'the CA file must be the path of a file, not the key itself' if key_as_path?(file)
       raise ArgumentError, "the certificates to trust can't be read from #{file}" unless File.readable?(file)
 
       OpenSSL::X509::Store.new.add_file(file)

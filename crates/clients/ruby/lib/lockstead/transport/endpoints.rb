@@ -11,12 +11,14 @@ module Lockstead
       (?<host>\[[\h:.]+\]|[a-z0-9._~-]+)(?::(?<port>\d*))?
       (?:(?<prefix>/[!-~&&[^?\#]]*)|[?\#][^/]*/?)?\z
     }xi
+    JWT = /\beyJ[\w.-]{32}/
 
     class << self
       # The nodes in a string, a URI or a list of them. With nil, those of the environment.
       def parse(endpoints)
         items = split(endpoints || ENV.fetch('LOCKSTEAD_ENDPOINTS', DEFAULT))
         raise ArgumentError, 'endpoints or LOCKSTEAD_ENDPOINTS is empty' if items.empty?
+        raise ArgumentError, 'endpoints must not have a JWT: give it as the key' if items.any?(JWT)
         # No item is shown: a password with a comma or a space is spread over several.
         raise ArgumentError, 'endpoints must not have a user or password: use a key' if items.any?(/@/)
 

@@ -92,6 +92,7 @@ final class TransportCredentials {
       if (ca == null) {
         return SSLContext.getDefault();
       }
+      refuseKeyAsPath("the CA file", ca);
       SSLContext context = SSLContext.getInstance("TLS");
       context.init(new KeyManager[0], trusting(ca), null);
       return context;
@@ -158,13 +159,16 @@ final class TransportCredentials {
     return key.replaceAll("[\"']", "").strip();
   }
 
+  private static void refuseKeyAsPath(String what, Path path) {
+    // A pasted key may begin with a space, a quote or a byte order mark.
+    if (path.toString().matches("(?s)[^\\w./\\\\]*lsk_[^./\\\\]{29,}|.*\\beyJ[^/\\\\]{29,}")) {
+      throw new IllegalArgumentException(what + " is a key, not a path: put it into LOCKSTEAD_KEY");
+    }
+  }
+
   /** No error shows what is in the file. */
   private static String readKey(Path path) {
-    // A pasted key may begin with a space, a quote or a byte order mark.
-    if (path.toString().matches("[^\\w./\\\\]*(lsk_[^./\\\\]{29,}|eyJ[^/\\\\]{29,})")) {
-      throw new IllegalArgumentException(
-          "the key file is a key, not a path: put it into LOCKSTEAD_KEY");
-    }
+    refuseKeyAsPath("the key file", path);
     byte[] bytes;
     try {
       bytes = read(path, KEY_FILE_BYTES_MAX + 1);

@@ -43,6 +43,9 @@ final class TransportEndpoint {
 
   /** Reads a list of endpoints. No error shows one, because it may contain a password. */
   static List<TransportEndpoint> parseAll(String endpoints) {
+    Claim.require(
+        !endpoints.matches("(?s).*\\beyJ[\\w.-]{32}.*"),
+        "endpoints or LOCKSTEAD_ENDPOINTS has a JWT in place of an address: give it as the key");
     Map<String, TransportEndpoint> nodes = new LinkedHashMap<>();
     for (String text : endpoints.split("[,\\s]+", -1)) {
       if (!text.isEmpty()) {
