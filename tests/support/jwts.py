@@ -11,12 +11,12 @@ import secrets
 import ssl
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, Literal
 
-from tests.support.cluster import Certificates, Cluster
+from tests.support.cluster import Certificates, Cluster, Node
 from tests.support.ports import LOOPBACK, free_port
 from tests.support.tools import PYJWT
 
@@ -136,13 +136,21 @@ class JwksServer(ThreadingHTTPServer):
 class TrustingCluster(Cluster):
     """A cluster with TLS that trusts `issuer`, and fetches its signing key from `jwks_server`."""
 
-    def __init__(self, size: int, binary: Path, folder: Path, options: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        size: int,
+        binary: Path,
+        folder: Path,
+        options: Sequence[str] = (),
+        prepare: Callable[[Node], None] | None = None,
+    ) -> None:
         of_issuer = folder.with_name(f"{folder.name}-issuer")
         certificates = Certificates(binary, of_issuer)
         port = free_port()
         self.issuer = Issuer(of_issuer, jwks=f"https://{LOOPBACK}:{port}/jwks", ca_file=certificates.ca)
         self.jwks_server = JwksServer(self.issuer.jwks_file, port, certificates)
-        super().__init__(size, binary, folder, speaks_tls=True, options=[*options, *self.issuer.options])
+        options = [*options, *self.issuer.options]
+        super().__init__(size, binary, folder, speaks_tls=True, options=options, prepare=prepare)
 
     def end(self) -> None:
         super().end()

@@ -16,7 +16,7 @@ import {
 
 const timeout = ms(process.env.LOCKSTEAD_TIMEOUT);
 const client = new Client(undefined, { timeout });
-const secondClient = new Client(undefined, { timeout });
+let secondClient;
 const locks = new Map();
 const crowds = new Map();
 let watch;
@@ -41,6 +41,7 @@ const operations = {
     await client.release(name, token);
   },
   async lock({ name, any_of: pool, guard = name, second, ...rest }) {
+    if (second) secondClient ??= new Client(undefined, { timeout });
     const taker = second ? secondClient : client;
     const options = lockOptions(rest);
     const lock = await (pool

@@ -24,8 +24,12 @@ const KINDS = [
     UnavailableException::class => 'unavailable',
 ];
 
-$client = new Client(timeout: (float) (getenv('LOCKSTEAD_TIMEOUT') ?: 10));
-$second = new Client(timeout: (float) (getenv('LOCKSTEAD_TIMEOUT') ?: 10));
+$newClient = static fn (): Client => new Client(timeout: (float) (getenv('LOCKSTEAD_TIMEOUT') ?: 10));
+$client = $newClient();
+$second = static function () use ($newClient): Client {
+    static $made = null;
+    return $made ??= $newClient();
+};
 /** @var array<string, Lock> $locks by the key of the guard */
 $locks = [];
 /** @var array<string, list<Lock>> $crowds by prefix; nothing renews them */
@@ -72,7 +76,7 @@ $prepare = static function (Client $client, array $request): array {
 $answer = static function (array $request) use ($client, $second, &$locks, &$crowds, &$watch, $work, $prepare): array {
     ['op' => $op, 'name' => $name] = $request + ['name' => ''];
     $guard = $request['guard'] ?? $name;
-    [$taker, $options] = $prepare(($request['second'] ?? false) ? $second : $client, $request);
+    [$taker, $options] = $prepare(($request['second'] ?? false) ? $second() : $client, $request);
     $with = static fn (Client $taker, array $options, callable $work): array => isset($options['pool'])
         ? $taker->withAnyOf(...$options, work: $work)
         : $taker->with(...$options, work: $work);

@@ -13,8 +13,7 @@ class Conformance
   OPTIONS = %i[ttl wait owner delay labels keep shared limit permits also any_of schedule zone at].freeze
 
   def initialize
-    timeout = ENV.fetch('LOCKSTEAD_TIMEOUT', nil)
-    @client, @second = Array.new(2) { Lockstead::Client.new(**{ timeout: timeout&.to_f }.compact) }
+    @client = new_client
     @locks = {}
     @many = {}
   end
@@ -35,6 +34,10 @@ class Conformance
 
   private
 
+  def new_client = Lockstead::Client.new(**{ timeout: ENV.fetch('LOCKSTEAD_TIMEOUT', nil)&.to_f }.compact)
+
+  def second = @second ||= new_client
+
   def start(request)
     @background = Thread.new { answer(request) }
     {}
@@ -47,7 +50,7 @@ class Conformance
     when 'acquire_as' then { token: @client.acquire_as(name, options.delete(:owner), **options) }
     when 'renew' then @client.renew(name, request[:token], **options) || {}
     when 'release' then @client.release(name, request[:token]) || {}
-    when 'lock' then keep(guard, take(name, options, request[:second] ? @second : @client))
+    when 'lock' then keep(guard, take(name, options, request[:second] ? second : @client))
     when 'held' then @locks.fetch(guard).then { { held: _1.held?, valid_for: _1.valid_for, reason: _1.lost_reason } }
     when 'lost' then @locks.fetch(guard).then { { lost: _1.wait_until_lost(request[:within]), reason: _1.lost_reason } }
     when 'lock_many' then lock_many(request[:prefix], request[:count], options)

@@ -4,9 +4,15 @@ import http.client
 import json
 import math
 import secrets
+import shutil
+import socket
 import ssl
+import tempfile
 import time
+from collections.abc import Sequence
 from contextlib import closing
+from itertools import cycle
+from pathlib import Path
 
 from tests.clients.conformance.jobs import YEARLY
 from tests.clients.conformance.registry import (
@@ -16,9 +22,12 @@ from tests.clients.conformance.registry import (
     needs_background_renewals,
     on_cluster,
 )
+from tests.clients.conformance.setting import Setting
 from tests.clients.conformance.watch import expect_event, expect_state, needs_a_driver
+from tests.support.cluster import Node
 from tests.support.expect import FENCE, TOKEN, above, containing, eventually, expect
 from tests.support.jwts import LEEWAY_S, TrustingCluster
+from tests.support.link import Tunnel
 
 JWT_BYTES_MAX = 8_192
 POLL_S = 5
@@ -88,8 +97,65 @@ class Workload:
         return jwt
 
 
+class Volume:
+    """A pod's projected volume. Each file is a link into `..data`, which is a link to the folder of the last update."""
+
+    def __init__(self, folder: Path, files: dict[str, str]) -> None:
+        self.folder = folder
+        self.data = folder / "..data"
+        folder.mkdir()
+        self.data.symlink_to(self.write(files))
+        for name in files:
+            (folder / name).symlink_to(f"..data/{name}")
+
+    def update(self, files: dict[str, str]) -> None:
+        """Takes the steps of the kubelet's AtomicWriter."""
+        old = self.data.resolve()
+        link = self.folder / "..data_tmp"
+        link.symlink_to(self.write(files))
+        link.replace(self.data)
+        shutil.rmtree(old)
+
+    def write(self, files: dict[str, str]) -> str:
+        """Returns the name of a new folder with these files."""
+        new = Path(tempfile.mkdtemp(prefix="..", dir=self.folder))
+        for name, text in files.items():
+            (new / name).write_text(text)
+        return new.name
+
+
+class LeaderWithoutIssuers(TrustingCluster):
+    """Three nodes, whatever size is asked for. The last one lacks `--issuers-file`, and has the priority to lead."""
+
+    def __init__(self, _size: int, binary: Path, folder: Path, options: Sequence[str] = ()) -> None:
+        super().__init__(3, binary, folder, options, prepare=self.prepare)
+
+    def prepare(self, node: Node) -> None:
+        if node.id == 3:
+            node.options = [word for word in node.options if word not in self.issuer.options]
+            node.options.append("--leader-priority=2")
+
+
+class RoundRobin(Tunnel):
+    """A TCP load balancer, which gives each new connection to the next node."""
+
+    def __init__(self, nodes: Sequence[Node]) -> None:
+        self.turns = cycle(nodes)
+        super().__init__(nodes[0])
+
+    def pass_on(self, client: socket.socket) -> None:
+        self.lead_to(next(self.turns))
+        super().pass_on(client)
+
+    def start_over(self, nodes: Sequence[Node]) -> None:
+        """Ends all connections. The next one goes to the first of these nodes."""
+        self.turns = cycle(nodes)
+        self.drop_connections()
+
+
 def expect_hidden(jwt, said, *words):
-    shown = [part for part in jwt.split(".") if part[:12] in said or part[-12:] in said]
+    # Clients write a host name in lower case.
+    shown = [part for part in jwt.lower().split(".") if part[:12] in said.lower() or part[-12:] in said.lower()]
     expect({"shown": shown, "said": said}, said=containing(*words), shown=[])
 
 
@@ -113,6 +179,28 @@ def the_longest_jwt_takes_a_lock_as_a_key_and_from_a_file(t):
     workload.file.write_bytes(f"\ufeff{jwt}\r\n".encode())
     expect(workload.client(LOCKSTEAD_KEY=jwt)("acquire", name=f"{t.lock()}/key"), token=TOKEN)
     expect(workload.client()("acquire", name=f"{t.lock()}/file"), token=TOKEN)
+
+
+@case
+@with_an_issuer
+def an_old_and_a_new_client_read_a_volume_that_the_kubelet_has_updated(t: Setting) -> None:
+    workload = Workload(t)
+    files = {"token": workload.jwt, "ca.crt": t.cluster.certificates.ca.read_text()}
+    volume = Volume(workload.file.with_name("volume"), files)
+    tunnel = t.tunnel(t.cluster.nodes[0])
+    paths = {"LOCKSTEAD_KEY_FILE": str(volume.folder / "token"), "LOCKSTEAD_CA": str(volume.folder / "ca.crt")}
+    client = t.client(tunnel.url, timeout=60, **paths)
+    expect(client("get", name=t.lock()), error="refused", message=containing("expired"))
+
+    files["token"] = workload.issuer.jwt(workload.name)
+    volume.update(files)
+    # Some clients read the CA again for each connection.
+    tunnel.drop_connections()
+    expect(client("lock", name=f"{t.lock()}/old"), fence=FENCE)
+
+    # The old client's read must not help the new one.
+    volume.update(files)
+    expect(client("lock", name=f"{t.lock()}/new", second=True), fence=FENCE)
 
 
 @case
@@ -173,8 +261,14 @@ def an_expired_jwt_renews_many_locks_but_takes_no_more_until_it_is_replaced(t):
 @with_an_issuer
 def a_jwt_in_a_wrong_place_is_never_shown(t):
     jwt = t.cluster.issuer.jwt("misplaced")
-    as_path = t.last_words_without_client(t.cluster.endpoints, LOCKSTEAD_KEY_FILE=f'\ufeff"{jwt}"\r\n')
-    expect_hidden(jwt, as_path, "file")
+    paths = {"LOCKSTEAD_KEY_FILE": f'\ufeff"{jwt}"\r\n', "LOCKSTEAD_CA": f"Bearer {jwt}"}
+    if t.language == "cli":
+        paths["LOCKSTEAD_CERT"] = jwt
+    for variable, path in paths.items():
+        expect_hidden(jwt, t.last_words_without_client(t.cluster.endpoints, **{variable: path}), "file")
+    # A client that took it for a host name would also send it to a name server.
+    for endpoints in jwt, f"{t.cluster.endpoints},https://{jwt}":
+        expect_hidden(jwt, t.last_words_without_client(endpoints), "endpoint")
     without_tls = t.last_words_without_client(t.stranger.endpoints, LOCKSTEAD_KEY=jwt)
     expect_hidden(jwt, without_tls, "https")
 
@@ -188,6 +282,45 @@ def a_jwt_in_the_error_of_a_proxy_is_never_shown(t):
     seen = t.client(",".join(proxy.url for proxy in proxies), timeout=1)("get", name=t.lock())
     expect(seen, error="unavailable")
     expect_hidden(jwt, seen["message"])
+
+
+@case
+@on_cluster(LeaderWithoutIssuers)
+def a_holder_keeps_its_lock_while_a_node_without_issuers_leads(t: Setting) -> None:
+    workload = Workload(t)
+    workload.replace_jwt()
+    *followers, leader = t.cluster.nodes
+    leader.lead()
+    for node in followers:
+        eventually("it has the signing keys", lambda node=node: workload.status_at(node, workload.jwt) != 503)
+    ca = str(t.cluster.certificates.ca)
+    # Only a client with a CA of its own leaves the balancer for the leader's address.
+    own_ca = {"LOCKSTEAD_CA": ca}
+    system_ca = {"SSL_CERT_FILE": ca, "NODE_EXTRA_CA_CERTS": ca}
+    balancers = [t.open(RoundRobin, followers) for _ in range(2)]
+    ways = {
+        "endpoints": (t.cluster.endpoints, own_ca),
+        "balancer-and-own-ca": (balancers[0].url, own_ca),
+        "balancer-alone": (balancers[1].url, system_ca),
+    }
+    ttl_s = 12
+    holders = {}
+    for way, (endpoints, trust) in ways.items():
+        holder = t.client(endpoints, timeout=60, LOCKSTEAD_KEY=workload.jwt, **trust)
+        lock = f"{t.lock()}/{way}"
+        expect(holder("lock", name=lock, ttl=ttl_s) | {"way": way}, fence=FENCE)
+        holders[lock] = holder
+    for balancer in balancers:
+        balancer.start_over([leader, *followers])
+
+    # All holders work side by side, for a whole TTL.
+    ends_at = time.monotonic() + ttl_s
+    for lock, holder in holders.items():
+        expect(holder("lost", name=lock, within=max(ends_at - time.monotonic(), 0.1)) | {"lock": lock}, lost=False)
+    expect({"leader": t.cluster.leader().id}, leader=leader.id)
+    for lock, holder in holders.items():
+        expect(holder("unlock", name=lock))
+        expect(t.cluster.get(lock), fences=[])
 
 
 @disturbing_case

@@ -22,7 +22,7 @@ def disturbing_case(function):
 
 
 def on_cluster(kind):
-    """Gives a case a cluster of this subclass of `Cluster`. Those that disturb nothing share one with a single node."""
+    """Gives a case a cluster of this subclass of `Cluster`. Those that disturb nothing share one, which is asked to have one node."""
 
     def mark(function):
         function.kind_of_cluster = kind

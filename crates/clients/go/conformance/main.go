@@ -50,11 +50,12 @@ type request struct {
 type answer map[string]any
 
 type driver struct {
-	client, second *lockstead.Client
-	locks          sync.Map                     // by request.guard
-	crowds         map[string][]*lockstead.Lock // by prefix
-	watch          watch
-	join           func() (answer, error) // waits for the last call in the background
+	client *lockstead.Client
+	second func() *lockstead.Client     // makes it at the first call
+	locks  sync.Map                     // by request.guard
+	crowds map[string][]*lockstead.Lock // by prefix
+	watch  watch
+	join   func() (answer, error) // waits for the last call in the background
 }
 
 func newClient() *lockstead.Client {
@@ -73,7 +74,7 @@ func newClient() *lockstead.Client {
 }
 
 func main() {
-	d := &driver{client: newClient(), second: newClient(), crowds: map[string][]*lockstead.Lock{}}
+	d := &driver{client: newClient(), second: sync.OnceValue(newClient), crowds: map[string][]*lockstead.Lock{}}
 	in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)
 	for {
 		var r request
@@ -200,7 +201,7 @@ func (r request) options() lockstead.Options {
 func (d *driver) locker(r request) lockstead.Locker {
 	client := d.client
 	if r.Second {
-		client = d.second
+		client = d.second()
 	}
 	return client.With(lockstead.Terms{
 		Shared: r.Shared, Limit: r.Limit, Permits: r.Permits, Also: r.Also,
