@@ -22,7 +22,10 @@ def disturbing_case(function):
 
 
 def on_cluster(kind):
-    """Gives a case a cluster of this subclass of `Cluster`. Those that disturb nothing share one, which is asked to have one node."""
+    """Gives a case a cluster of this subclass of `Cluster`.
+
+    Cases that disturb nothing share one. It has a single node, unless the subclass sets its own size.
+    """
 
     def mark(function):
         function.kind_of_cluster = kind
