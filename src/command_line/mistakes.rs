@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 
 use clap::Error;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use lockstead_client::api::without_jwts;
 
 use super::help;
 use super::summary::summary;
@@ -86,6 +87,8 @@ fn asks_for_summary(words: &[OsString]) -> bool {
 fn rendered(error: &Error, screen: Option<Screen>) -> String {
     let text = error.render();
     let text = if screen.is_some_and(|screen| screen.has_colour) { text.ansi().to_string() } else { text.to_string() };
+    // The help shows the values of variables too.
+    let text = without_jwts(&text).into_owned();
     let text = if error.kind() == ErrorKind::ValueValidation { with_plain_range(&text).unwrap_or(text) } else { text };
     screen.map(|screen| screen.wrap(&text)).unwrap_or(text)
 }

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
+use lockstead_client::api::without_jwts;
 use lockstead_server::LogLines;
 use nix::sys::signal::{SigSet, SigmaskHow};
 
@@ -120,10 +121,10 @@ fn write_all(mut out: impl Write, items: &Receiver<Item>, counts: &LogLines) {
     }
 }
 
-/// The log formatter writes each line with one call, so each line is one item in the queue.
+/// The log formatter writes each line with one call, so each line is one item in the queue. No line shows a JWT.
 impl Write for &LineQueue {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.put(line.to_owned());
+        self.put(without_jwts(&String::from_utf8_lossy(line)).into_owned().into_bytes());
         Ok(line.len())
     }
 

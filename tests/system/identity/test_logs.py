@@ -130,3 +130,26 @@ def test_an_error_of_the_command_line_has_no_part_of_a_jwt(tmp_path: Path, varia
         ran = lockstead("acquire", "shop/a", variables=command_variables(cluster.nodes[0], **{variable: jwt}))
     assert ran.returncode == (77 if variable == "LOCKSTEAD_KEY" else 2), ran.stderr
     assert parts_in(ran.stdout + ran.stderr, jwt) == []
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "JWT",
+        "get a --help",
+        "get --file JWT",
+        "get a --endpoints file:///JWT",
+        "backup inspect JWT",
+        "serve --data-dir data --bootstrap --config JWT",
+        "serve --data-dir data --bootstrap --tls-dir JWT --log-format json",
+        "serve --data-dir data --join JWT",
+    ],
+)
+def test_a_jwt_in_place_of_a_path_or_an_address_is_left_out(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, line: str
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    jwt = Issuer(tmp_path).jwt(PROJECT)
+    ran = lockstead(*line.replace("JWT", jwt).split(), variables={"LOCKSTEAD_KEY_FILE": jwt} if "help" in line else {})
+    assert "(a JWT)" in " ".join((ran.stdout + ran.stderr).split())
+    assert parts_in(ran.stdout + ran.stderr, jwt) == []

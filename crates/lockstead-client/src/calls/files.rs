@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use lockstead_api::HolderBody;
+use lockstead_api::{HolderBody, without_jwts};
 use lockstead_core::Fence;
 use lockstead_flock::{AcquireError as Refused, AcquireOptions, FileLock, LockDir, Metadata, Owner, POLL_INTERVAL};
 use tokio::time::{Instant, sleep};
@@ -24,8 +24,9 @@ pub fn directory_of(address: &str) -> Result<Option<PathBuf>, EndpointError> {
     let Some(rest) = address.trim().strip_prefix("file:") else { return Ok(None) };
     let path = Path::new(rest.strip_prefix("//").unwrap_or(rest));
     let why = "after file:// one absolute path is needed, without commas";
-    let wrong = || EndpointError { text: address.to_owned(), why: why.to_owned() };
-    if path.is_absolute() && !rest.contains(',') { Ok(Some(path.to_owned())) } else { Err(wrong()) }
+    let shown = without_jwts(address);
+    let wrong = || EndpointError { text: shown.to_string(), why: why.to_owned() };
+    if path.is_absolute() && !rest.contains(',') && shown == address { Ok(Some(path.to_owned())) } else { Err(wrong()) }
 }
 
 /// Takes a lock in a file of `directory`, as the request says. Returns its name too.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use hyper::Uri;
 use hyper::http::uri::{Authority, PathAndQuery};
+use lockstead_api::without_jwts;
 
 /// The address of a node's API: `https://host:port`, `http://host:port`, or `host:port` for the latter.
 ///
@@ -37,7 +38,7 @@ impl Endpoint {
     /// is 80 or 443 then.
     ///
     /// # Errors
-    /// The first address that can't be used, or there is none. The error never shows a password or a query.
+    /// The first address that can't be used, or there is none. The error never shows a password, a JWT or a query.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, EndpointError> {
         // Before the split, because a password may have a comma in it.
         refuse_secrets(text).map_err(|why| unusable(text, why))?;
@@ -130,15 +131,19 @@ fn parse(text: &str, port: Port) -> Result<Endpoint, &'static str> {
 }
 
 fn refuse_secrets(text: &str) -> Result<(), &'static str> {
+    if without_jwts(text) != text {
+        return Err("a JWT belongs in LOCKSTEAD_KEY");
+    }
     if text.contains('@') {
         return Err("a user name or password is not supported");
     }
     if text.contains(['?', '#']) { Err("a query or fragment is not supported") } else { Ok(()) }
 }
 
-/// Leaves out what may be a secret: all before an `@`, and all after a `?` or `#`.
+/// Leaves out what may be a secret: a JWT, all before an `@`, and all after a `?` or `#`.
 fn unusable(text: &str, why: &str) -> EndpointError {
-    let text = text.rsplit_once('@').map_or_else(|| text.to_owned(), |(_, host)| format!("...@{host}"));
+    let text = without_jwts(text);
+    let text = text.rsplit_once('@').map_or_else(|| text.to_string(), |(_, host)| format!("...@{host}"));
     let text = text.find(['?', '#']).map_or_else(|| text.clone(), |at| format!("{}...", &text[..=at]));
     EndpointError { text, why: format!("an address like http://127.0.0.1:7401 is needed; {why}") }
 }

@@ -86,7 +86,7 @@ mod windows {
     pub fn directory_of(address: &str) -> Result<Option<PathBuf>, EndpointError> {
         if address.trim().starts_with("file:") {
             let why = "file locks need Linux or macOS: on Windows, connect to a cluster".to_owned();
-            return Err(EndpointError { text: address.to_owned(), why });
+            return Err(EndpointError { text: lockstead_api::without_jwts(address).into_owned(), why });
         }
         Ok(None)
     }

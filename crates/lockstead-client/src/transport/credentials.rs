@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper::header::HeaderValue;
-use lockstead_api::{JWT_BYTES_MAX, JWT_PREFIX, KEY_PREFIX, Secret};
+use lockstead_api::{JWT_BYTES_MAX, JWT_PREFIX, KEY_PREFIX, Secret, without_jwts};
 use lockstead_core::saved_text;
 use rustls::client::{WantsClientCert, verify_server_name};
 use rustls::crypto::CryptoProvider;
@@ -246,7 +246,7 @@ fn certificates(file: &Path, pem: &str) -> Result<Vec<CertificateDer<'static>>, 
 fn unusable(file: &Path, why: impl fmt::Display) -> EndpointError {
     let text = file.display().to_string();
     let is_padding = |letter: char| letter.is_whitespace() || matches!(letter, '"' | '\'' | '\u{feff}');
-    if is_key(text.trim_start_matches(is_padding)) || text.contains("PRIVATE KEY") {
+    if is_key(text.trim_start_matches(is_padding)) || without_jwts(&text) != text || text.contains("PRIVATE KEY") {
         return EndpointError {
             text: "(a secret)".to_owned(),
             why: "give the name of a file, not its content".to_owned(),
