@@ -65,20 +65,27 @@ struct Request {
 
 type Guards = HashMap<String, Guard>;
 
-#[tokio::main]
-async fn main() -> Result<(), Box<dyn Error>> {
+fn new_client() -> Result<Client, Box<dyn Error>> {
     let endpoints = Endpoint::parse_list(&env::var("LOCKSTEAD_ENDPOINTS")?)?;
     let credentials = Credentials::from_env(&endpoints)?;
     let mut config = ClientConfig { credentials, ..ClientConfig::default() };
     if let Ok(seconds) = env::var("LOCKSTEAD_TIMEOUT") {
         config.timeout = Duration::from_secs_f64(seconds.parse()?);
     }
+    Ok(Client::new(endpoints, config))
+}
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let mut clients = vec![new_client()?];
     tracing_subscriber::fmt().with_max_level(tracing::Level::WARN).with_writer(io::stderr).init();
-    let clients = [(); 2].map(|()| Client::new(endpoints.clone(), config.clone()));
     let (mut guards, mut watch, mut started) = (Guards::new(), None, None);
     // This blocks no thread but the main one: others renew the guards' locks.
     for line in io::stdin().lines() {
         let request: Request = serde_json::from_str(&line?)?;
+        if request.second && clients.len() == 1 {
+            clients.push(new_client()?);
+        }
         let client = clients[usize::from(request.second)].clone();
         let answer = match request.op.as_str() {
             _ if request.background => {
