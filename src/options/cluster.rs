@@ -101,7 +101,7 @@ impl Access {
         match env::var(github::AUDIENCE).ok().filter(|audience| !audience.is_empty()) {
             Some(_) if key.is_some() || cert.is_some() => with_key(key),
             Some(audience) if nodes.iter().all(Endpoint::is_tls) => {
-                github::credentials(&audience, timeout, |jwt| with_key(Some(jwt)))
+                github::credentials(&audience, nodes, timeout, |jwt| with_key(Some(jwt)))
             }
             Some(_) => Err(Failure::usage(format!("{} is for https:// addresses only", github::AUDIENCE))),
             None => with_key(key),

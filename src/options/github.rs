@@ -2,19 +2,21 @@
 //!
 //! Such a JWT lasts five minutes, so a thread fetches a new one every minute. A 401 causes no fetch: the client repeats a
 //! refused request whenever its key has changed, and would never stop.
+//!
+//! An expired JWT still keeps the locks that are held, but one that the nodes refuse does not. So the nodes see each new JWT
+//! before it replaces the last one.
 
 use std::env;
 use std::sync::{OnceLock, mpsc};
-use std::thread::sleep;
 use std::time::Duration;
 
-use lockstead_client::api::Secret;
-use lockstead_client::{Credentials, Key};
+use futures::future::try_join_all;
+use lockstead_client::api::{ErrorCode, Secret};
+use lockstead_client::{CallError, Client, ClientConfig, Credentials, Endpoint, Key, Refusal};
 use lockstead_server::fetch;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
-use tokio::runtime::Runtime;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::output::lines::spawn_without_signals;
@@ -27,12 +29,13 @@ const REFRESH_PAUSE: Duration = Duration::from_mins(1);
 /// cancelled step after 10 s.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// How long a node may take to say whether it accepts a JWT.
+const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// The runner's endpoint for JWTs.
 struct Source {
     url: String,
     bearer: String,
-    runtime: Runtime,
 }
 
 #[derive(Deserialize)]
@@ -43,6 +46,7 @@ struct Response {
 /// The credentials that `with_key` makes of the job's JWT. All clients of this process share them.
 pub(super) fn credentials(
     audience: &str,
+    nodes: &[Endpoint],
     timeout: Duration,
     with_key: impl FnOnce(Key) -> Result<Credentials, Failure>,
 ) -> Result<Credentials, Failure> {
@@ -55,14 +59,15 @@ pub(super) fn credentials(
         variable("ACTIONS_ID_TOKEN_REQUEST_URL")?,
         utf8_percent_encode(audience, NON_ALPHANUMERIC)
     );
-    let bearer = variable("ACTIONS_ID_TOKEN_REQUEST_TOKEN")?;
+    let source = Source { url, bearer: variable("ACTIONS_ID_TOKEN_REQUEST_TOKEN")? };
+    let nodes = nodes.to_vec();
     let (first_sender, first) = mpsc::channel();
-    let fetch_all = move || match Source::new(url, bearer) {
-        Ok(source) => {
-            let _unheard = first_sender.send(source.first_jwt(timeout));
-            source.keep_fresh(SIGNED_IN.wait());
+    let fetch_all = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => {
+            let _unheard = first_sender.send(runtime.block_on(source.first_jwt(timeout)));
+            runtime.block_on(source.keep_fresh(&nodes, SIGNED_IN.wait()));
         }
-        Err(why) => drop(first_sender.send(Err(why))),
+        Err(error) => drop(first_sender.send(Err(error.to_string()))),
     };
     spawn_without_signals("github", fetch_all).map_err(|error| Failure::new(Exit::Internal, error))?;
     let jwt = first.recv().map_err(|error| Failure::new(Exit::Internal, error))?;
@@ -79,36 +84,58 @@ fn variable(name: &str) -> Result<String, Failure> {
 }
 
 impl Source {
-    fn new(url: String, bearer: String) -> Result<Self, String> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        Ok(Self { url, bearer, runtime: runtime.map_err(|error| error.to_string())? })
-    }
-
-    fn first_jwt(&self, timeout: Duration) -> Result<Secret, String> {
+    async fn first_jwt(&self, timeout: Duration) -> Result<Secret, String> {
         let began = Instant::now();
         loop {
-            match self.jwt() {
-                Err(_) if began.elapsed() + RETRY_PAUSE < timeout.min(RETRY_TIME_MAX) => sleep(RETRY_PAUSE),
+            match self.jwt().await {
+                Err(_) if began.elapsed() + RETRY_PAUSE < timeout.min(RETRY_TIME_MAX) => sleep(RETRY_PAUSE).await,
                 jwt => return jwt,
             }
         }
     }
 
-    /// After a failure the last JWT stays. Even once it has expired, it keeps the locks that are held.
-    fn keep_fresh(&self, credentials: &Credentials) -> ! {
+    async fn keep_fresh(&self, nodes: &[Endpoint], credentials: &Credentials) {
         loop {
-            sleep(REFRESH_PAUSE);
-            let replaced = self.jwt().and_then(|jwt| credentials.replace_key(&jwt).map_err(|error| error.why));
-            if let Err(why) = replaced {
-                warn!("GitHub gave this job no new JWT, so it keeps the last one: {why}");
+            sleep(REFRESH_PAUSE).await;
+            if let Err(why) = self.refresh(nodes, credentials).await {
+                warn!("this job keeps its last JWT: {why}");
             }
         }
     }
 
-    fn jwt(&self) -> Result<Secret, String> {
-        let text = self.runtime.block_on(fetch(&self.url, Some(&self.bearer), None))?;
+    async fn refresh(&self, nodes: &[Endpoint], credentials: &Credentials) -> Result<(), String> {
+        let jwt = self.jwt().await.map_err(|why| format!("GitHub gave it no new one: {why}"))?;
+        let with_new = credentials.with_key(&jwt).map_err(|error| error.why)?;
+        try_join_all(nodes.iter().map(|node| check_at(node, credentials, &with_new))).await?;
+        credentials.replace_key(&jwt).map_err(|error| error.why)
+    }
+
+    async fn jwt(&self) -> Result<Secret, String> {
+        let text = fetch(&self.url, Some(&self.bearer), None).await?;
         let response = serde_json::from_str::<Response>(&text).ok().map(|response| response.value);
         let jwt = response.filter(|jwt| jwt.as_str().starts_with(lockstead_client::api::JWT_PREFIX));
         jwt.ok_or_else(|| "the response has no JWT in its field `value`".to_owned())
+    }
+}
+
+/// Fails if the node refuses the new JWT, or lacks its signing key. A node that doesn't answer has no say. Nor has one that
+/// can't check the last JWT either, because it would keep the job from ever getting a new one.
+async fn check_at(node: &Endpoint, with_last: &Credentials, with_new: &Credentials) -> Result<(), String> {
+    let Some(refusal) = refusal_at(node, with_new).await else { return Ok(()) };
+    let counts = match refusal.code() {
+        ErrorCode::Unauthenticated => true,
+        ErrorCode::CatchingUp => {
+            refusal_at(node, with_last).await.is_none_or(|of_last| of_last.code() != refusal.code())
+        }
+        _ => false,
+    };
+    if counts { Err(format!("{node} does not accept the new one: {}", refusal.message())) } else { Ok(()) }
+}
+
+async fn refusal_at(node: &Endpoint, credentials: &Credentials) -> Option<Refusal> {
+    let config = ClientConfig { timeout: CHECK_TIME_MAX, credentials: credentials.clone() };
+    match Client::new(vec![node.clone()], config).whoami_at(node, CHECK_TIME_MAX).await {
+        Err(CallError::BadRequest(refusal)) => Some(refusal),
+        _ => None,
     }
 }

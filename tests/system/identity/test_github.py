@@ -1,25 +1,29 @@
 """The command line gets its JWTs from an imitation of GitHub's token endpoint."""
 
+import copy
 import json
 import secrets
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
-from tests.support.cluster import Cluster, Waiter
+from tests.support.cluster import Cluster, Node, Waiter
 from tests.support.expect import PATIENCE, eventually
-from tests.support.jwts import LEEWAY_S, Issuer
+from tests.support.jwts import LEEWAY_S, Issuer, SigningKey
 from tests.support.metrics import metrics_of
-from tests.system.identity.nodes import PROJECT, Caller, command_variables, lockstead, parts_in, trusting
+from tests.system.identity.nodes import PROJECT, Caller, add_key, command_variables, lockstead, parts_in, trusting
 from tests.system.identity.servers import Exchange, Route, Server, replying
 
 # It has characters that a query must escape.
 AUDIENCE = "https://locks.example.com/?team=a+b&site=#1"
 URL, BEARER = "ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN"
 FETCH_INTERVAL_S = 60
+# A poll that began in time outlasts its JWT by up to this long.
+POLL_S = 5
 
 
 class GitHub:
@@ -31,6 +35,8 @@ class GitHub:
         self.repository = PROJECT
         self.lifetime_s = 300
         self.given: list[str] = []
+        # Further claims of the next JWTs.
+        self.claims: dict[str, object] = {}
         self.bearer = issuer.jwt("runner", aud="github")
         job = {URL: f"{server.url}/token?api-version=2.0", BEARER: self.bearer, "SSL_CERT_FILE": server.ca}
         self.variables = command_variables(cluster.nodes[0], LOCKSTEAD_GITHUB_AUDIENCE=AUDIENCE, **job)
@@ -49,7 +55,8 @@ class GitHub:
             exchange.reply("", 401)
             return
         [audience] = query["audience"]
-        jwt = self.issuer.jwt(self.repository, self.lifetime_s - LEEWAY_S, aud=audience, jti=secrets.token_hex(8))
+        claims = {"aud": audience, "jti": secrets.token_hex(8), "iat": int(time.time())} | self.claims
+        jwt = self.issuer.jwt(self.repository, self.lifetime_s - LEEWAY_S, **claims)
         self.given.append(jwt)
         exchange.reply(json.dumps({"count": len(jwt), "value": jwt}), content_type="application/json")
 
@@ -264,13 +271,18 @@ def until_renewed(cluster: Cluster, lock: str) -> None:
 
 
 @pytest.mark.full
-def test_exec_keeps_its_last_jwt_after_a_failed_fetch(
-    program: Path, cluster: Cluster, github: GitHub, lock: str
-) -> None:
+@pytest.mark.parametrize("trouble", ["a failed fetch", "a refused JWT", "an unknown signing key"])
+def test_exec_keeps_its_last_jwt(program: Path, cluster: Cluster, github: GitHub, lock: str, trouble: str) -> None:
     github.lifetime_s = 10
     with running_job(program, github, lock, "--ttl=6s") as job:
         fence = int(job.stdout.readline())
-        github.server.routes["/token"] = replying("", 500)
+        if trouble == "a failed fetch":
+            github.server.routes["/token"] = replying("", 500)
+        elif trouble == "a refused JWT":
+            github.claims["aud"] = "another"
+        else:
+            github.issuer = copy.copy(github.issuer)
+            github.issuer.key = SigningKey()
         eventually("a second fetch", lambda: len(github.server.requests) > 1, within=2 * FETCH_INTERVAL_S)
         until_renewed(cluster, lock)
         until_renewed(cluster, lock)
@@ -298,3 +310,32 @@ def test_exec_waits_through_three_jwts_and_keeps_its_place(
         assert job.wait(PATIENCE) == 0
     assert held["fence"] < fence < later.grant()["fence"]
     assert len(github.server.requests) == 3
+
+
+@pytest.mark.full
+def test_a_node_without_issuers_and_a_silent_one_keep_no_waiter_from_its_next_jwt(
+    program: Path, tmp_path: Path, issuer: Issuer, lock: str
+) -> None:
+    def prepare(node: Node) -> None:
+        node.options += issuer.options if node.id != 2 else []
+
+    with (
+        Cluster(3, program, tmp_path / "cluster", speaks_tls=True, prepare=prepare) as cluster,
+        Server(tmp_path / "server") as server,
+    ):
+        add_key(cluster, issuer.key_name(PROJECT))
+        cluster.nodes[0].lead()
+        cluster.nodes[2].stop()
+        github = GitHub(server, issuer, cluster)
+        github.variables["LOCKSTEAD_ENDPOINTS"] = cluster.endpoints
+        github.lifetime_s = FETCH_INTERVAL_S + 15
+        held = cluster.hold(lock)
+        with running_job(program, github, lock, "--wait=forever") as job:
+            cluster.until_waiting(lock, 1)
+            Caller(cluster.nodes[0], github.given[0]).until_expired(within=2 * FETCH_INTERVAL_S)
+            with pytest.raises(subprocess.TimeoutExpired):
+                job.wait(2 * POLL_S)
+            cluster.release(held)
+            assert int(job.stdout.readline()) > held["fence"]
+            job.stdin.close()
+            assert job.wait(PATIENCE) == 0

@@ -154,6 +154,13 @@ impl Credentials {
         Ok(())
     }
 
+    /// A copy that has another key.
+    #[doc(hidden)]
+    pub fn with_key(&self, other: &Secret) -> Result<Self, EndpointError> {
+        let key = KeyInUse::new(Key::Secret(other.clone()))?;
+        Ok(Self { key: Some(Arc::new(key)), ..self.clone() })
+    }
+
     /// Those of a node. The certificates of all nodes bear this name, whatever their addresses are.
     #[must_use]
     pub fn of_a_node(tls: Arc<rustls::ClientConfig>, node_name: ServerName<'static>) -> Self {
