@@ -170,7 +170,7 @@ error_codes! {
     NoLeader = "no_leader", 503;
     /// The request may or may not have taken effect. Repeat it. For an acquire, use the same `request_id`.
     OutcomeUnknown = "outcome_unknown", 503;
-    /// The node is still reading the log. Ask another node, or try again.
+    /// The node is still reading the log, or lacks the JWT's issuer or signing key. Ask another node, or try again.
     CatchingUp = "catching_up", 503;
     /// Too many requests wait at this node. Nothing was changed: ask another node, or don't wait.
     Overloaded = "overloaded", 503;

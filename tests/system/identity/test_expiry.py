@@ -45,8 +45,11 @@ def valid(node: Node, issuer: Issuer) -> Caller:
     return Caller(node, issuer.jwt(PROJECT))
 
 
-@pytest.fixture
-def expired(node: Node, issuer: Issuer) -> Caller:
+@pytest.fixture(params=["after exp", "before nbf"])
+def expired(request: pytest.FixtureRequest, node: Node, issuer: Issuer) -> Caller:
+    """A JWT that is not valid yet has the same rights, because the clocks may have been set back."""
+    if request.param == "before nbf":
+        return Caller(node, issuer.jwt(PROJECT, nbf=int(time.time()) + 3_000))
     return Caller(node, issuer.jwt(PROJECT, AN_HOUR_AGO_S))
 
 
@@ -139,7 +142,7 @@ def test_it_gets_401_without_a_secret_of_the_hold(
     call, body = (OPERATIONS | STEPS)[case]
     refusal = expired.insist(f"/v1/locks/{call}", hold.fill(body))
     assert refusal.outcome == UNAUTHENTICATED
-    assert "expired" in refusal.message
+    assert "expired" in refusal.message or "not valid before" in refusal.message
     assert_untouched(cluster, valid, hold)
     assert valid.insist(f"/v1/locks/{call}", hold.fill(body)).status in (200, 409), "the request itself is wrong"
 
@@ -264,7 +267,6 @@ def test_the_token_excuses_nothing_but_the_expiry(cluster: Cluster, node: Node, 
     assert renew(issuer.key.sign(claims)) == OK
     assert renew(SigningKey(kid=issuer.key.kid).sign(claims)) == UNAUTHENTICATED
     assert renew(issuer.key.sign(claims | {"aud": "another"})) == UNAUTHENTICATED
-    assert renew(issuer.key.sign(claims | {"nbf": int(time.time()) + 3_600})) == UNAUTHENTICATED
     assert renew(issuer.key.sign(claims | {"sub": "bank"})) == (403, "forbidden")
     node.output(node.binary, "key", "revoke", issuer.key_name("leaver"))
     assert renew(issuer.key.sign(claims)) == UNAUTHENTICATED

@@ -1,6 +1,7 @@
 """A bad issuers file stops a node at its start, and a good one works however an editor has saved it."""
 
 import codecs
+import re
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -33,6 +34,17 @@ def having(field: str, value: str) -> str:
     return f"{without(field)}{field} = {value}\n"
 
 
+def two_entries(first: str, second: str) -> str:
+    """`ci` and `west`, which differ only in their names and in these added lines."""
+    return f"{ENTRY}{first}\n{having('name', '"west"')}{second}\n"
+
+
+def on_gitlab(claim: str) -> str:
+    return re.sub("iss = .*", 'iss = "https://gitlab.com"', having("claim", f'"{claim}"'))
+
+
+MAIN, PUSH_TO_MAIN = 'require = { ref = "main" }', 'require = { ref = "main", event_name = "push" }'
+PROPERTY = having("claim", '"repo_property_team_id"')
 # Each has a word that the message must contain, besides the file's name.
 BAD: dict[str, tuple[str | bytes, str]] = {
     **{f"no {field}": (without(field), field) for field in ("name", "iss", "audience", "jwks", "claim")},
@@ -52,6 +64,15 @@ BAD: dict[str, tuple[str | bytes, str]] = {
     "a list of audiences": (having("audience", '["a", "b"]'), "line 6"),
     "a claim that strangers choose": (having("claim", '"ref"'), "claim"),
     "another pointer": (having("claim", '"/kubernetes.io/pod/name"'), "claim"),
+    "a custom property": (PROPERTY, "repository_owner_id"),
+    "a custom property as a pointer": (having("claim", '"/repo_property_team_id"'), "repository_owner_id"),
+    "an owner's name, which can be given away": (PROPERTY + 'require = { repository_owner = "a" }', "owner_id"),
+    "the user on GitHub": (having("claim", '"actor_id"') + MAIN, "repository_owner_id"),
+    "the user on GitLab": (on_gitlab("user_id"), "namespace_id"),
+    "a shared runner": (on_gitlab("runner_id"), "namespace_id"),
+    "two clusters with one iss": (two_entries("", ""), "own audience"),
+    "the wider entry first": (two_entries(MAIN, PUSH_TO_MAIN), '"west": it would never be used'),
+    "the same claim as a pointer": (two_entries(MAIN, 'require = { "/ref" = "main" }'), 'earlier entry "ci"'),
     "a required boolean": (ENTRY + "require = { ref_protected = true }\n", "string"),
     "plain HTTP": (FETCHING.replace(URL, URL.replace("https", "http")), "https"),
     "a URL without a host": (having("jwks", '"https://"'), "jwks"),
@@ -60,6 +81,16 @@ BAD: dict[str, tuple[str | bytes, str]] = {
     "a missing ca_file": (FETCHING + 'ca_file = "absent.pem"\n', "absent.pem"),
     "a ca_file without a certificate": (FETCHING + 'ca_file = "text"\n', "ca_file"),
     "a missing token_file": (FETCHING + 'token_file = "absent.token"\n', "absent.token"),
+}
+GOOD = {
+    "a jwks file": ENTRY,
+    "an issuer that is down": FETCHING,
+    "a custom property of one owner": PROPERTY + 'require = { repository_owner_id = "65" }',
+    "a user of one group": on_gitlab("user_id") + 'require = { namespace_id = "65" }',
+    "a user of another issuer": having("claim", '"user_id"'),
+    "two clusters with their own audiences": ENTRY + having("audience", '"west"').replace('"ci"', '"west"'),
+    "the narrower entry first": two_entries(PUSH_TO_MAIN, MAIN),
+    "two branches": two_entries(MAIN, MAIN.replace("main", "next")),
 }
 SAVED: dict[str, Callable[[str], bytes]] = {
     "with a byte-order mark and CRLF": lambda text: codecs.BOM_UTF8 + text.replace("\n", "\r\n").encode(),
@@ -111,7 +142,10 @@ def test_issuers_need_tls(tmp_path: Path, issuer: Issuer) -> None:
         assert "--tls-dir" in ran.stderr
 
 
-@pytest.mark.parametrize("template", ["JWT", FETCHING + 'token_file = "JWT"\n', FETCHING + 'token = "JWT"\n'])
+@pytest.mark.parametrize(
+    "template",
+    ["JWT", having("jwks", '"JWT"'), *(f'{FETCHING}{field} = "JWT"\n' for field in ("token_file", "token", "ca_file"))],
+)
 def test_the_error_hides_a_jwt_that_is_in_the_file_by_mistake(
     tmp_path: Path, certificates: Certificates, issuer: Issuer, template: str
 ) -> None:
@@ -122,7 +156,7 @@ def test_the_error_hides_a_jwt_that_is_in_the_file_by_mistake(
     assert parts_in(ran.stderr, jwt) == []
 
 
-@pytest.mark.parametrize("text", [ENTRY, FETCHING], ids=["a jwks file", "an issuer that is down"])
+@pytest.mark.parametrize("text", GOOD.values(), ids=GOOD)
 def test_a_good_file_passes_the_check(tmp_path: Path, certificates: Certificates, issuer: Issuer, text: str) -> None:
     issuer.issuers_file.write_text(text)
     ran = serve(tmp_path, "--tls-dir", certificates.of_nodes, *issuer.options, "--check")

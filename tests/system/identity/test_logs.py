@@ -94,8 +94,9 @@ def log_after_audited_requests(folder: Path, sub: str, *options: str) -> list[st
             caller = Caller(node, issuer.jwt(project, sub=sub))
             assert caller.insist("/v1/admin/locks/pause", {"name": "shop/a", "reason": "sale"}).status == status
         claims = {"iss": issuer.settings["iss"], "aud": issuer.settings["audience"], "exp": 2**32}
-        for jwt in issuer.jwt(sub), issuer.jwt(PROJECT, iss=sub), issuer.key.sign(claims, kid=sub):
+        for jwt in issuer.jwt(sub), issuer.key.sign(claims, kid=sub):
             assert Caller(node, jwt).insist("/v1/whoami").status == 401
+        assert Caller(node, issuer.jwt(PROJECT, iss=sub)).whoami().status == 503
         node.shut_down()
     return node.log.read_bytes().decode().removesuffix("\n").split("\n")
 

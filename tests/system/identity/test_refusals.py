@@ -9,16 +9,19 @@ import string
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
 
 import pytest
 
 from tests.support.cluster import Cluster, Node
-from tests.support.expect import PATIENCE
+from tests.support.expect import PATIENCE, eventually
 from tests.support.jwts import Issuer
 from tests.support.ports import LOOPBACK
 from tests.support.redis_clients import encode
 from tests.support.tools import PYJWT
 from tests.system.identity.nodes import (
+    CATCHING_UP,
     OK,
     PROJECT,
     UNAUTHENTICATED,
@@ -122,6 +125,7 @@ ACCEPTED: dict[str, tuple[Callable[[World], str], str]] = {
     "exp within the leeway": (lambda w: w.jwt(exp=int(time.time()) - 30), "ci.shop"),
     "exp with a fraction": (lambda w: w.jwt(exp=int(time.time()) + 600.5), "ci.shop"),
     "nbf within the leeway": (lambda w: w.jwt(nbf=int(time.time()) + 30), "ci.shop"),
+    "an iat that is no time": (lambda w: w.jwt(iat="today"), "ci.shop"),
     "a header without typ": (lambda w: w.signed_as("RS256", kid=w.ci.key.kid), "ci.shop"),
     "the greatest length": (lambda w: w.of_length(JWT_BYTES_MAX), "ci.shop"),
     "a pod's namespace": (lambda w: of_pod(w, **{"kubernetes.io": {"namespace": PROJECT}}), "pods.shop"),
@@ -135,7 +139,6 @@ REFUSED: dict[str, tuple[Callable[[World], str], str]] = {
     "an empty list of audiences": (lambda w: w.jwt(aud=[]), "aud"),
     "no audience": (lambda w: w.jwt(aud=None), "aud"),
     "no issuer": (lambda w: w.jwt(iss=None), "iss"),
-    "a longer issuer": (lambda w: w.jwt(iss=w.ci.settings["iss"] + "/"), "iss"),
     "a stranger's signature": (lambda w: w.stranger.key.sign(w.claims(), kid=w.ci.key.kid), "signature"),
     "another issuer's signature": (lambda w: w.pods.key.sign(w.claims()), "kid"),
     "another issuer's signature with this kid": (lambda w: w.pods.key.sign(w.claims(), kid=w.ci.key.kid), "sign"),
@@ -149,6 +152,7 @@ REFUSED: dict[str, tuple[Callable[[World], str], str]] = {
     "RS512": (lambda w: w.signed_as("RS512", kid=w.ci.key.kid), "RS256"),
     "PS256": (lambda w: w.signed_as("PS256", kid=w.ci.key.kid), "RS256"),
     "no kid": (lambda w: w.signed_as("RS256"), "kid"),
+    "an unknown kid from before the last load": (lambda w: w.pods.key.sign(w.claims(iat=int(time.time()) - 90)), "kid"),
     "no exp": (lambda w: w.jwt(exp=None), "exp"),
     "exp as a string": (lambda w: w.jwt(exp="99999999999"), "exp"),
     "exp beyond the leeway": (lambda w: w.jwt(exp=int(time.time()) - 62), "expired"),
@@ -204,11 +208,28 @@ def test_a_jwt_cannot_bring_its_own_signing_key(world: World, field: str, kid: s
     assert world.server.connection_count == 0
 
 
-def test_an_unknown_issuer_gets_401_at_once_and_causes_no_fetch(world: World) -> None:
-    refusal = Caller(world.node, world.stranger.jwt(PROJECT)).whoami()
-    assert refusal.outcome == UNAUTHENTICATED
-    assert "iss" in refusal.message
+def test_an_unknown_issuer_gets_503_and_causes_no_fetch(world: World) -> None:
+    for jwt in world.stranger.jwt(PROJECT), world.jwt(iss=world.ci.settings["iss"] + "/"):
+        refusal = Caller(world.node, jwt).whoami()
+        assert refusal.outcome == CATCHING_UP
+        assert "`iss` is not in this node's --issuers-file" in refusal.message
     assert world.server.connection_count == 0
+
+
+def test_a_node_without_issuers_responds_with_503_and_names_the_option(
+    program: Path, tmp_path: Path, world: World
+) -> None:
+    with Cluster(1, program, tmp_path / "cluster", speaks_tls=True) as cluster:
+        refusal = Caller(cluster.nodes[0], world.jwt()).whoami()
+    assert refusal.outcome == CATCHING_UP
+    assert "no --issuers-file" in refusal.message
+
+
+def test_an_unknown_signing_key_gets_503_if_it_may_be_newer_than_the_last_load(world: World) -> None:
+    without_iat = Caller(world.node, world.stranger.key.sign(world.claims()))
+    just_issued = Caller(world.node, world.stranger.key.sign(world.claims(iat=int(time.time()))))
+    assert without_iat.insist("/v1/whoami").outcome == UNAUTHENTICATED
+    assert just_issued.whoami().outcome == CATCHING_UP
 
 
 def test_no_changed_character_of_a_known_jwt_signs_in(world: World, fresh_seed: int) -> None:
@@ -236,6 +257,39 @@ def test_a_jwt_follows_the_life_of_its_key(world: World) -> None:
 
     world.cluster.certificates.new_key(world.cluster.endpoints, "ci.brief", "acquire:*")
     assert caller.insist("/v1/locks/acquire", {"name": "shop/brief"}).outcome == UNAUTHENTICATED
+
+
+def test_a_new_key_and_new_rights_lock_no_older_jwt_out(world: World) -> None:
+    caller = Caller(world.node, world.jwt(project_id="first", iat=1))
+    add_key(world.cluster, "ci.first")
+    assert caller.insist("/v1/whoami").outcome == OK
+    world.node.output(world.node.binary, "key", "set", "ci.first", "--allow=read:*")
+    assert caller.insist("/v1/whoami").body["allow"] == ["read:*"]
+
+
+@pytest.mark.parametrize("end", ["revoked", "expired"])
+def test_a_key_that_is_created_again_refuses_the_jwts_of_earlier_seconds(world: World, end: str) -> None:
+    name = f"ci.{end}"
+
+    def listed() -> dict[str, str]:
+        return next(key for key in world.cluster.ask("/v1/admin/keys")["keys"] if key["key"] == name)
+
+    def outcome(iat: float | None) -> tuple[int, str | None]:
+        return Caller(world.node, world.jwt(project_id=end, iat=iat)).insist("/v1/whoami").outcome
+
+    new_key = world.node.binary, "key", "new", name, "--no-secret", "--allow=read:*"
+    if end == "revoked":
+        world.node.output(*new_key)
+        world.node.output(world.node.binary, "key", "revoke", name)
+    else:
+        world.node.output(*new_key, "--expires=1s")
+    eventually("the key has ended", lambda: outcome(None) == UNAUTHENTICATED)
+    world.node.output(*new_key)
+
+    second = int(datetime.fromisoformat(listed()["changed_at"]).timestamp())
+    assert [outcome(iat) for iat in (second - 0.1, second, None)] == [UNAUTHENTICATED, OK, OK]
+    world.node.output(world.node.binary, "key", "set", name, "--allow=read:shop/*")
+    assert [outcome(iat) for iat in (second - 1, second)] == [UNAUTHENTICATED, OK]
 
 
 def test_a_jwt_is_no_password_for_redis(world: World) -> None:

@@ -96,21 +96,20 @@ impl<N: Locks> Gate<N> {
         self.identify(sender, None).is_none()
     }
 
-    /// Verifies a JWT, and finds the API key that it stands for. It accepts an expired JWT.
+    /// Verifies a JWT, and finds the API key that it stands for. The caller checks its `exp` and `nbf`.
     pub(crate) async fn sign_in(&self, text: &str) -> Result<(Caller, Arc<Jwt>), Refused> {
-        let jwt = self.issuers.verify(text)?;
+        let jwt = self.issuers.verify(text, || self.node.cluster_time())?;
         self.node.learn_cluster_time().await;
         let now = self.node.cluster_time();
-        jwt.check_begun(now)?;
         let in_force = |keys: &Keys| {
             let hash = keys.get(&jwt.key)?.hash_for_jwts()?;
-            keys.in_force(hash, now).map(|_| hash)
+            keys.in_force(hash, now).map(|key| jwt.check_issued_for(key).map(|()| hash))
         };
         let hash = match self.node.with_keys(in_force) {
             Some(hash) => hash,
             None => Box::pin(self.find_new_key(in_force)).await?.ok_or_else(|| jwt.without_key())?,
         };
-        Ok((Caller::Key(hash), jwt))
+        Ok((Caller::Key(hash?), jwt))
     }
 
     /// Refuses an API key that the cluster doesn't know, before the request causes any further work.

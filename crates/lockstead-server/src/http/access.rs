@@ -169,7 +169,7 @@ async fn sign_in<N: Node>(
     Ok((by, expiry))
 }
 
-/// A node that lacks a signing key is still ready, so a load balancer keeps it. Only a new connection can then bring a
+/// A node that can't check a JWT is still ready, so a load balancer keeps it. Only a new connection can then bring a
 /// holder to another node.
 fn refusal_of_jwt(refused: Refused) -> Response {
     let refusal = ErrorBody::from(refused);

@@ -2,7 +2,8 @@
 //!
 //! An expired JWT may still keep or end a hold, if the request has a secret of that hold: the lock's token, or the ID of a
 //! step. Such a secret proves an earlier sign-in. So an issuer's outage ends no held lock. An owner, a fence and a request
-//! ID of the caller's choice are no secrets.
+//! ID of the caller's choice are no secrets. The same goes for a JWT that is not valid yet, so that clocks which are set back
+//! end no held lock either.
 
 use std::sync::Arc;
 
@@ -26,15 +27,12 @@ impl Expiry {
         request.extensions().get().cloned().unwrap_or_default()
     }
 
-    /// Refuses an expired JWT.
+    /// Refuses a JWT that has expired, or is not valid yet.
     pub(super) fn check(&self, node: &impl Locks) -> Result<(), ErrorBody> {
-        match &self.0 {
-            Some(jwt) if jwt.left_ms(node.cluster_time()) == 0 => Err(jwt.expired()),
-            _ => Ok(()),
-        }
+        self.0.as_ref().map_or(Ok(()), |jwt| jwt.check_times(node.cluster_time()))
     }
 
-    /// Refuses an expired JWT, unless the operation has a secret of its hold.
+    /// Refuses such a JWT, unless the operation has a secret of its hold.
     pub(super) fn check_for(&self, op: &Op, node: &impl Locks) -> Result<(), ErrorBody> {
         if has_secret_of_hold(op) { Ok(()) } else { self.check(node) }
     }

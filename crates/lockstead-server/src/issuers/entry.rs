@@ -10,6 +10,8 @@ use serde_json::Value;
 
 /// The claim with a pod's namespace, as a JSON pointer.
 const NAMESPACE: &str = "/kubernetes.io/namespace";
+/// All customers of GitLab's own service share this issuer.
+const GITLAB: &str = "https://gitlab.com";
 
 /// The settings of one issuer, as the operator wrote them.
 #[derive(Clone, Debug, Deserialize)]
@@ -50,7 +52,45 @@ impl IssuerEntry {
                  most other claims"
             ));
         }
+        match self.claims_of_owner() {
+            Some(owners @ [owner, _]) if owners.iter().all(|owner| self.required(owner).is_none()) => Err(format!(
+                "claim: a job of another organisation can have the same {}. Add your {owner} to `require`, or choose \
+                 another claim",
+                self.claim
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// The claims that say whose job it is, if `claim` doesn't. Each organisation on GitHub sets its custom properties
+    /// itself. A user can start a job in a stranger's project, and strangers share runners.
+    fn claims_of_owner(&self) -> Option<[&str; 2]> {
+        let claim = without_slash(&self.claim);
+        if claim.starts_with("repo_property_") || claim == "actor_id" {
+            return Some(["repository_owner_id", "repository_id"]);
+        }
+        (self.iss == GITLAB && matches!(claim, "user_id" | "runner_id")).then_some(["namespace_id", "project_id"])
+    }
+
+    /// Checks that this entry counts beside an earlier one.
+    pub(super) fn check_after(&self, earlier: &Self) -> Result<(), String> {
+        if self.name == earlier.name {
+            return Err("another entry has this name".to_owned());
+        }
+        let requires_no_less = earlier.require.iter().all(|(name, value)| self.required(name) == Some(value));
+        if self.iss == earlier.iss && self.audience == earlier.audience && requires_no_less {
+            return Err(format!(
+                "it would never be used, because the earlier entry {:?} matches all of its JWTs. If these are two \
+                 clusters, give each its own audience. Otherwise put the entry that requires more first",
+                earlier.name
+            ));
+        }
         Ok(())
+    }
+
+    /// The value that a claim must have.
+    fn required(&self, claim: &str) -> Option<&String> {
+        self.require.iter().find_map(|(name, value)| (without_slash(name) == without_slash(claim)).then_some(value))
     }
 
     /// Checks that a JWT of this issuer has the audience and the required claims.
@@ -86,6 +126,11 @@ impl IssuerEntry {
     }
 }
 
+/// The pointer `/ref` names the same claim as `ref`.
+fn without_slash(claim: &str) -> &str {
+    claim.strip_prefix('/').filter(|name| !name.contains('/')).unwrap_or(claim)
+}
+
 /// The value of a claim, by its name or by a JSON pointer.
 fn string_in<'a>(claims: &'a Value, name: &str) -> Option<&'a str> {
     let value = if name.starts_with('/') { claims.pointer(name) } else { claims.get(name) };
@@ -94,4 +139,9 @@ fn string_in<'a>(claims: &'a Value, name: &str) -> Option<&'a str> {
 
 pub(super) fn unauthenticated(why: impl Into<String>) -> ErrorBody {
     ErrorBody::new(ErrorCode::Unauthenticated, why.into())
+}
+
+/// The response of a node that can't tell whether a JWT is good.
+pub(super) fn undecided(why: impl Into<String>) -> ErrorBody {
+    ErrorBody::new(ErrorCode::CatchingUp, why.into()).retry_after_ms(1_000)
 }

@@ -115,6 +115,7 @@ impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), signature::Error> {
         let verified = match (self.0, self.1.kind()) {
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => {
+                let [n, e] = [n, e].map(|number| without_leading_zeros(number));
                 RsaPublicKeyComponents { n, e }.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
             }
             (Algorithm::ES256, DecodingKeyKind::SecretOrDer(point)) => {
@@ -124,4 +125,9 @@ impl Verifier<Vec<u8>> for RingVerifier {
         };
         verified.map_err(|_| signature::Error::new())
     }
+}
+
+/// Issuers in Java often write a sign byte before the modulus (RFC 7518, section 6.3.1.1), and `ring` refuses that.
+fn without_leading_zeros(number: &[u8]) -> &[u8] {
+    &number[number.iter().take_while(|byte| **byte == 0).count()..]
 }

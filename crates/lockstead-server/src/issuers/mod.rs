@@ -8,6 +8,8 @@
 //!    address or a key of its own.
 //! 2. A remembered JWT counts only as long as the key set that verified it is the issuer's newest.
 //! 3. No refusal and no log line has a part of a JWT. Only `sub` and the key's name are shown, once they are verified.
+//! 4. A node that lacks a JWT's issuer, or may lack its signing key, responds with 503. Another node may have them, and
+//!    clients take a 401 as final, so holders would lose their locks.
 
 mod entry;
 mod fetch;
@@ -24,11 +26,11 @@ use std::time::Duration;
 use futures::future::join_all;
 use jsonwebtoken::dangerous::insecure_decode;
 use lockstead_api::{ErrorBody, ErrorCode, JWT_BYTES_MAX, key_hash, rfc3339};
-use lockstead_core::{KeyHash, KeyName, WallTime};
+use lockstead_core::{Key, KeyHash, KeyName, WallTime};
 use serde_json::Value;
 
 pub use self::entry::IssuerEntry;
-use self::entry::unauthenticated;
+use self::entry::{unauthenticated, undecided};
 pub use self::fetch::fetch;
 use self::key_set::KeySet;
 use self::signing_keys::SigningKeys;
@@ -65,13 +67,14 @@ struct Remembered {
     verified_by: Weak<KeySet>,
 }
 
-/// What a JWT with a valid signature says. It may have expired.
+/// What a JWT with a valid signature says. It may have expired, or not be valid yet.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Jwt {
     /// The API key that it stands for, which may not exist.
     pub(crate) key: KeyName,
     /// The start of its `sub`, for audit lines.
     pub(crate) subject: Option<String>,
+    issued_at: Option<WallTime>,
     not_before: WallTime,
     expires_at: WallTime,
 }
@@ -88,10 +91,8 @@ impl Issuers {
         let mut issuers: Vec<Issuer> = Vec::new();
         for entry in entries {
             let in_entry = |why| format!("issuer {:?}: {why}", entry.name);
-            if issuers.iter().any(|earlier| earlier.entry.name == entry.name) {
-                return Err(in_entry("another entry has this name".to_owned()));
-            }
             entry.check().map_err(in_entry)?;
+            issuers.iter().try_for_each(|earlier| entry.check_after(&earlier.entry)).map_err(in_entry)?;
             let signing_keys = SigningKeys::new(&entry, folder).map_err(in_entry)?;
             issuers.push(Issuer { entry, signing_keys });
         }
@@ -109,11 +110,11 @@ impl Issuers {
         self.0.issuers.iter().map(|issuer| (issuer.entry.name.as_str(), issuer.signing_keys.age()))
     }
 
-    /// Checks all of a JWT but its times.
+    /// Checks all of a JWT but its times. `now` reads the cluster's time, which only a new JWT needs.
     ///
     /// # Errors
-    /// `unauthenticated` with the reason, or `catching_up` if this node may lack the JWT's signing key.
-    pub(crate) fn verify(&self, text: &str) -> Result<Arc<Jwt>, ErrorBody> {
+    /// `unauthenticated` with the reason, or `catching_up` if this node can't tell.
+    pub(crate) fn verify(&self, text: &str, now: impl FnOnce() -> WallTime) -> Result<Arc<Jwt>, ErrorBody> {
         if text.len() > JWT_BYTES_MAX {
             return Err(unauthenticated(format!("the JWT is longer than {JWT_BYTES_MAX} bytes")));
         }
@@ -124,7 +125,7 @@ impl Issuers {
         {
             return Ok(Arc::clone(&known.jwt));
         }
-        let verified = self.verify_anew(text)?;
+        let verified = self.verify_anew(text, now())?;
         let jwt = Arc::clone(&verified.jwt);
         let mut remembered = remembered.write().unwrap_or_else(PoisonError::into_inner);
         if remembered.len() >= REMEMBERED_MAX {
@@ -134,43 +135,68 @@ impl Issuers {
         Ok(jwt)
     }
 
-    fn verify_anew(&self, text: &str) -> Result<Remembered, ErrorBody> {
-        if self.0.issuers.is_empty() {
-            return Err(unauthenticated("this node accepts no JWTs, because it has no --issuers-file"));
-        }
+    fn verify_anew(&self, text: &str, now: WallTime) -> Result<Remembered, ErrorBody> {
         let unverified = insecure_decode::<Value>(text)
             .map_err(|_| unauthenticated("the JWT is damaged, or is not signed with RS256 or ES256"))?;
-        let Issuer { entry, signing_keys } = self.issuer_of(&unverified.claims)?;
         let signer = key_set::signer_of(&unverified.header)?;
-        let key_set = signing_keys.with(&signer)?;
+        let Issuer { entry, signing_keys } = self.issuer_of(&unverified.claims)?;
+        // `iat` is optional, so one that is not a time counts as missing.
+        let issued_at = time_in(&unverified.claims, "iat").ok();
+        let age_min = issued_at.map(|at| Duration::from_millis(now.0.saturating_sub(at.0).saturating_sub(LEEWAY_MS)));
+        let key_set = signing_keys.with(&signer, age_min)?;
         let claims = key_set.verify(text, &signer, entry)?;
         let subject = claims["sub"].as_str().map(|subject| subject.chars().take(SUBJECT_CHARS_MAX).collect());
         let not_before = if claims.get("nbf").is_some() { time_in(&claims, "nbf")? } else { WallTime(0) };
-        let jwt = Jwt { key: entry.key_of(&claims)?, subject, not_before, expires_at: time_in(&claims, "exp")? };
+        let jwt =
+            Jwt { key: entry.key_of(&claims)?, subject, issued_at, not_before, expires_at: time_in(&claims, "exp")? };
         Ok(Remembered { jwt: Arc::new(jwt), verified_by: Arc::downgrade(&key_set) })
     }
 
     /// The first issuer whose entry matches. Otherwise the refusal comes from the first entry with the same `iss`.
     fn issuer_of(&self, claims: &Value) -> Result<&Issuer, ErrorBody> {
+        let iss = claims["iss"].as_str().ok_or_else(|| unauthenticated("the JWT has no valid `iss`"))?;
+        if self.0.issuers.is_empty() {
+            return Err(undecided("this node can't check JWTs, because it has no --issuers-file"));
+        }
         let mut refusal = None;
-        for issuer in self.0.issuers.iter().filter(|issuer| claims["iss"] == *issuer.entry.iss) {
+        for issuer in self.0.issuers.iter().filter(|issuer| issuer.entry.iss == iss) {
             match issuer.entry.admits(claims) {
                 Ok(()) => return Ok(issuer),
                 Err(why) => refusal = refusal.or(Some(why)),
             }
         }
-        Err(refusal.unwrap_or_else(|| unauthenticated("the JWT's `iss` is not in this node's --issuers-file")))
+        Err(refusal.unwrap_or_else(|| undecided("the JWT's `iss` is not in this node's --issuers-file")))
     }
 }
 
 impl Jwt {
-    /// Refuses a JWT that is not valid yet.
-    pub(crate) fn check_begun(&self, now: WallTime) -> Result<(), ErrorBody> {
+    /// Refuses a JWT that has expired, or is not valid yet.
+    pub(crate) fn check_times(&self, now: WallTime) -> Result<(), ErrorBody> {
+        if self.left_ms(now) == 0 {
+            return Err(self.expired());
+        }
         if self.not_before.0 <= now.0.saturating_add(LEEWAY_MS) {
             return Ok(());
         }
         let (not_before, now) = (rfc3339(self.not_before), rfc3339(now));
         Err(unauthenticated(format!("the JWT is not valid before {not_before}, and the cluster's time is {now}")))
+    }
+
+    /// Refuses a JWT that was issued for an earlier key of this name. That key may have been revoked because the JWT was
+    /// stolen.
+    pub(crate) fn check_issued_for(&self, key: &Key) -> Result<(), ErrorBody> {
+        match self.issued_at.zip(key.replaced_another_at()) {
+            // Most issuers round `iat` down to a second.
+            Some((issued_at, replaced_at)) if issued_at.0 / 1_000 < replaced_at.0 / 1_000 => {
+                Err(unauthenticated(format!(
+                    "the JWT was issued at {}, and the API key {} was created again at {}: get a new JWT",
+                    rfc3339(issued_at),
+                    key.name.as_str(),
+                    rfc3339(replaced_at)
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// For how many more milliseconds it is accepted. 0 if it has expired.

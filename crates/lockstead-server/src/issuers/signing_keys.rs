@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use lockstead_api::{ErrorBody, ErrorCode, JWT_PREFIX};
+use lockstead_api::{ErrorBody, JWT_PREFIX};
 use lockstead_core::saved_text;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::entry::{IssuerEntry, unauthenticated};
+use super::entry::{IssuerEntry, unauthenticated, undecided};
 use super::fetch::{BYTES_MAX, TIME_MAX, fetch, is_https, roots};
 use super::key_set::{KeySet, Signer};
 
@@ -79,25 +79,24 @@ impl SigningKeys {
         self.loaded().as_ref().map(|loaded| loaded.at.elapsed())
     }
 
-    /// The keys, if they have this one.
+    /// The keys, if they have this one. The JWT that names it is at least `age_min` old, if it says when it was issued.
     ///
     /// # Errors
-    /// `unauthenticated` if the issuer has just listed its keys without it. Otherwise `catching_up`, because the key may be
-    /// new, and another node may have it.
-    pub(super) fn with(&self, signer: &Signer) -> Result<Arc<KeySet>, ErrorBody> {
+    /// `unauthenticated` if the issuer has just listed its keys without this one, and the JWT is older than that list.
+    /// Otherwise `catching_up`, because the key may be new.
+    pub(super) fn with(&self, signer: &Signer, age_min: Option<Duration>) -> Result<Arc<KeySet>, ErrorBody> {
         let issuer = &self.issuer;
         match &*self.loaded() {
             Some(loaded) if loaded.keys.has(signer) => Ok(Arc::clone(&loaded.keys)),
-            Some(loaded) if loaded.at.elapsed() < PAUSE_MIN => {
+            Some(loaded) if loaded.at.elapsed() < age_min.unwrap_or(PAUSE_MIN).min(PAUSE_MIN) => {
                 Err(unauthenticated(format!("the issuer {issuer:?} has no signing key with the JWT's `kid` and `alg`")))
             }
             _ => {
                 self.missed.notify_one();
-                let message = format!(
+                Err(undecided(format!(
                     "this node has not loaded the JWT's signing key from the issuer {issuer:?}: try again, or try \
                      another node"
-                );
-                Err(ErrorBody::new(ErrorCode::CatchingUp, message).retry_after_ms(1_000))
+                )))
             }
         }
     }

@@ -22,6 +22,8 @@ const RS256_MODULUS: &str = "\
     -_rdyWnKH08Life0Kby7br-50LIMmRAlCj36YTV59s7lkAf4dnpGPMmNG-hO4gi6Cpp5q3ZLPHrAnNXAZs3qaWw5VW5nBBFqJJvj\
     yH7F_X1Jwn6nyA83lotI0b9MeJtnJHiPo5P1Zicz_w";
 
+const NOW: WallTime = WallTime(1_000_000);
+
 /// A signing key for ES256.
 struct Signer {
     id: &'static str,
@@ -88,7 +90,7 @@ fn trusting(signer: &Signer) -> Issuers {
 
 /// The name of the API key, or the status and the message of the refusal.
 fn verdict(issuers: &Issuers, jwt: &str) -> String {
-    match issuers.verify(jwt) {
+    match issuers.verify(jwt, || NOW) {
         Ok(jwt) => jwt.key.as_str().to_owned(),
         Err(ErrorBody { error, .. }) => format!("{} {}", error.code.http_status(), error.message),
     }
@@ -117,7 +119,6 @@ fn a_refusal_names_its_cause() {
     let with = |changes| signer.sign(&changes);
     let headed = |header| signer.sign_with(&header, &json!({}));
     for (jwt, cause) in [
-        (with(json!({"iss": "https://git.example/"})), "`iss`"),
         (with(json!({"iss": ["https://git.example"]})), "`iss`"),
         (with(json!({"aud": "other"})), "`aud`"),
         (with(json!({"aud": null})), "`aud`"),
@@ -142,14 +143,14 @@ fn a_refusal_names_its_cause() {
         let verdict = verdict(&issuers, &jwt);
         assert!(verdict.starts_with("401 ") && verdict.contains(cause), "{cause}: {verdict}");
     }
-    assert!(verdict(&Issuers::default(), RS256_JWT).contains("no --issuers-file"));
 }
 
 #[test]
 fn both_times_have_a_minute_of_leeway() {
     let signer = Signer::new("ec");
-    let jwt = trusting(&signer).verify(&signer.sign(&json!({"nbf": 1_000, "exp": 2_000.5}))).unwrap();
-    assert_eq!([939_999, 940_000].map(|now| jwt.check_begun(WallTime(now)).is_ok()), [false, true]);
+    let jwt = trusting(&signer).verify(&signer.sign(&json!({"nbf": 1_000, "exp": 2_000.5})), || NOW).unwrap();
+    let is_valid = [939_999, 940_000, 2_060_499, 2_060_500].map(|now| jwt.check_times(WallTime(now)).is_ok());
+    assert_eq!(is_valid, [false, true, true, false]);
     assert_eq!([2_060_499, 2_060_500, u64::MAX].map(|now| jwt.left_ms(WallTime(now))), [1, 0, 0]);
 }
 
@@ -165,14 +166,31 @@ async fn an_unknown_signing_key_is_refused_only_right_after_a_load() {
     assert_eq!([status(&old), status(&new)], ["git", "503"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_unknown_signing_key_is_refused_only_if_its_jwt_is_a_minute_older_than_the_load() {
+    let issuers = trusting(&Signer::new("old"));
+    advance(Duration::from_secs(3)).await;
+    let status = |iat| verdict(&issuers, &Signer::new("new").sign(&json!({"iat": iat})))[..3].to_owned();
+    assert_eq!([936, 937, 1_000, 5_000].map(status), ["401", "503", "503", "503"]);
+}
+
+#[test]
+fn a_modulus_may_have_leading_zeros() {
+    let issuers = issuers();
+    let mut key = rsa_jwk();
+    key["n"] = json!(BASE64.encode([vec![0], BASE64.decode(RS256_MODULUS).unwrap()].concat()));
+    load(&issuers, &[key]);
+    assert_eq!(verdict(&issuers, RS256_JWT), "git.4711");
+}
+
 #[test]
 fn a_jwt_is_remembered_until_the_signing_keys_change() {
     let signer = Signer::new("ec");
     let issuers = trusting(&signer);
     let jwt = signer.sign(&json!({}));
-    let first = issuers.verify(&jwt).unwrap();
+    let first = issuers.verify(&jwt, || NOW).unwrap();
     load(&issuers, &[rsa_jwk(), signer.jwk()]);
-    assert!(Arc::ptr_eq(&first, &issuers.verify(&jwt).unwrap()));
+    assert!(Arc::ptr_eq(&first, &issuers.verify(&jwt, || NOW).unwrap()));
     load(&issuers, &[Signer::new("ec").jwk()]);
     assert_eq!(verdict(&issuers, &jwt), "401 the JWT's signature is wrong");
 }
@@ -182,7 +200,7 @@ fn a_key_that_is_replaced_under_its_kid_stops_working() {
     let signer = Signer::new("ec");
     let issuers = trusting(&signer);
     let jwt = signer.sign(&json!({}));
-    issuers.verify(&jwt).unwrap();
+    issuers.verify(&jwt, || NOW).unwrap();
     load(&issuers, &[rsa_jwk(), Signer::new("ec").jwk()]);
     assert_eq!(verdict(&issuers, &jwt), "401 the JWT's signature is wrong");
 }
@@ -238,7 +256,7 @@ proptest! {
         issuers.0.issuers[0].signing_keys.put(keys);
         let forged = RS256_JWT.rsplit_once('.').unwrap().0.to_owned() + "." + &"A".repeat(342);
         for jwt in [Signer::new("ec").sign(&json!({})), forged] {
-            prop_assert!(issuers.verify(&jwt).is_err());
+            prop_assert!(issuers.verify(&jwt, || NOW).is_err());
         }
     }
 }

@@ -257,6 +257,13 @@ impl Key {
         self.secrets.first().map(|secret| secret.hash).filter(|hash| !hash.is_of_a_secret())
     }
 
+    /// When this key without a secret replaced a revoked or expired key of the same name. `None` if it is the first.
+    #[must_use]
+    pub fn replaced_another_at(&self) -> Option<WallTime> {
+        // Such a key is never rotated (invariant 4), so any further hash is that of an earlier key.
+        (self.hash_for_jwts().is_some() && self.secrets.len() > 1).then_some(self.changed_at)
+    }
+
     /// Whether it was revoked or has expired.
     pub(crate) fn is_over(&self, now: WallTime) -> bool {
         self.is_revoked() || self.expires_at.is_some_and(|at| at <= now)
