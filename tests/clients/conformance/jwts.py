@@ -303,13 +303,13 @@ def a_holder_keeps_its_lock_while_a_node_without_issuers_leads(t: Setting) -> No
         "balancer-and-own-ca": (balancers[0].url, own_ca),
         "balancer-alone": (balancers[1].url, system_ca),
     }
+    holders = {
+        f"{t.lock()}/{way}": t.client(endpoints, timeout=60, LOCKSTEAD_KEY=workload.jwt, **trust)
+        for way, (endpoints, trust) in ways.items()
+    }
     ttl_s = 12
-    holders = {}
-    for way, (endpoints, trust) in ways.items():
-        holder = t.client(endpoints, timeout=60, LOCKSTEAD_KEY=workload.jwt, **trust)
-        lock = f"{t.lock()}/{way}"
-        expect(holder("lock", name=lock, ttl=ttl_s) | {"way": way}, fence=FENCE)
-        holders[lock] = holder
+    for lock, holder in holders.items():
+        expect(holder("lock", name=lock, ttl=ttl_s) | {"lock": lock}, fence=FENCE)
     for balancer in balancers:
         balancer.start_over([leader, *followers])
 
