@@ -10,9 +10,9 @@ use std::env;
 use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
-use futures::future::try_join_all;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use lockstead_client::api::{ErrorCode, Secret};
-use lockstead_client::{CallError, Client, ClientConfig, Credentials, Endpoint, Key, Refusal};
+use lockstead_client::{CallError, Client, ClientConfig, Credentials, Endpoint, Key};
 use lockstead_server::fetch;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -105,8 +105,7 @@ impl Source {
 
     async fn refresh(&self, nodes: &[Endpoint], credentials: &Credentials) -> Result<(), String> {
         let jwt = self.jwt().await.map_err(|why| format!("GitHub gave it no new one: {why}"))?;
-        let with_new = credentials.with_key(&jwt).map_err(|error| error.why)?;
-        try_join_all(nodes.iter().map(|node| check_at(node, credentials, &with_new))).await?;
+        check(nodes, credentials.with_key(&jwt).map_err(|error| error.why)?).await?;
         credentials.replace_key(&jwt).map_err(|error| error.why)
     }
 
@@ -118,24 +117,22 @@ impl Source {
     }
 }
 
-/// Fails if the node refuses the new JWT, or lacks its signing key. A node that doesn't answer has no say. Nor has one that
-/// can't check the last JWT either, because it would keep the job from ever getting a new one.
-async fn check_at(node: &Endpoint, with_last: &Credentials, with_new: &Credentials) -> Result<(), String> {
-    let Some(refusal) = refusal_at(node, with_new).await else { return Ok(()) };
-    let counts = match refusal.code() {
-        ErrorCode::Unauthenticated => true,
-        ErrorCode::CatchingUp => {
-            refusal_at(node, with_last).await.is_none_or(|of_last| of_last.code() != refusal.code())
+/// Fails if the nodes refuse a JWT, or lack its signing key. If one accepts it, the others are outdated, and must not keep a
+/// waiter from its next JWT. If none answers, nothing is known against it.
+async fn check(nodes: &[Endpoint], credentials: Credentials) -> Result<(), String> {
+    let client = Client::new(nodes.to_vec(), ClientConfig { timeout: CHECK_TIME_MAX, credentials });
+    let mut checks: FuturesUnordered<_> = nodes.iter().map(|node| client.whoami_at(node, CHECK_TIME_MAX)).collect();
+    let mut verdict = Ok(());
+    while let Some(checked) = checks.next().await {
+        match checked {
+            Ok(_) => return Ok(()),
+            Err(CallError::BadRequest(refusal))
+                if matches!(refusal.code(), ErrorCode::Unauthenticated | ErrorCode::CatchingUp) =>
+            {
+                verdict = Err(format!("no node accepts the new one: {}", refusal.message()));
+            }
+            Err(_) => {}
         }
-        _ => false,
-    };
-    if counts { Err(format!("{node} does not accept the new one: {}", refusal.message())) } else { Ok(()) }
-}
-
-async fn refusal_at(node: &Endpoint, credentials: &Credentials) -> Option<Refusal> {
-    let config = ClientConfig { timeout: CHECK_TIME_MAX, credentials: credentials.clone() };
-    match Client::new(vec![node.clone()], config).whoami_at(node, CHECK_TIME_MAX).await {
-        Err(CallError::BadRequest(refusal)) => Some(refusal),
-        _ => None,
     }
+    verdict
 }

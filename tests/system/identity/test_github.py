@@ -313,11 +313,13 @@ def test_exec_waits_through_three_jwts_and_keeps_its_place(
 
 
 @pytest.mark.full
-def test_a_node_without_issuers_and_a_silent_one_keep_no_waiter_from_its_next_jwt(
+def test_an_outdated_node_and_a_silent_one_keep_no_waiter_from_its_next_jwt(
     program: Path, tmp_path: Path, issuer: Issuer, lock: str
 ) -> None:
+    outdated = Issuer(tmp_path, issuer.name, audience="the earlier one")
+
     def prepare(node: Node) -> None:
-        node.options += issuer.options if node.id != 2 else []
+        node.options += (outdated if node.id == 2 else issuer).options
 
     with (
         Cluster(3, program, tmp_path / "cluster", speaks_tls=True, prepare=prepare) as cluster,
