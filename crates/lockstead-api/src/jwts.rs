@@ -6,7 +6,7 @@ use std::borrow::Cow;
 pub const JWT_PREFIX: &str = "eyJ";
 /// The longest JWT, in bytes.
 pub const JWT_BYTES_MAX: usize = 8_192;
-/// No signed JWT is shorter, and names like `keyJournal.2.log` are.
+/// No signed JWT is shorter.
 const JWT_BYTES_MIN: usize = 64;
 
 /// Replaces each JWT in a message by `(a JWT)`. It borrows the message if that has none.
@@ -16,7 +16,9 @@ const JWT_BYTES_MIN: usize = 64;
 pub fn without_jwts(message: &str) -> Cow<'_, str> {
     let words = message.split(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '-' | '_' | '.'));
     let from_prefix = words.filter_map(|word| word.find(JWT_PREFIX).map(|start| &word[start..]));
-    let jwts = from_prefix.filter(|word| word.len() >= JWT_BYTES_MIN && word.matches('.').count() >= 2);
+    // The payload is a JSON object too. That tells a JWT from a name like `acme.SurveyJob.1`.
+    let has_payload = |word: &str| word.split('.').nth(1).is_some_and(|payload| payload.starts_with(JWT_PREFIX));
+    let jwts = from_prefix.filter(|word| word.len() >= JWT_BYTES_MIN && has_payload(word));
     jwts.fold(message.into(), |shown, jwt| shown.replacen(jwt, "(a JWT)", 1).into())
 }
 
@@ -29,7 +31,7 @@ mod tests {
         let jwt = format!("eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhIn0.{}", "a-_9".repeat(21));
         let message = format!("\"https://{jwt}:443\", /etc/{jwt}/é and \\n{jwt}0");
         assert_eq!(without_jwts(&message), "\"https://(a JWT):443\", /etc/(a JWT)/é and \\n(a JWT)");
-        for other in ["keyJournal.2.log".to_owned(), jwt.replace('.', "")] {
+        for other in [format!("acme.SurveyJob.remind.{}", "0".repeat(64)), jwt.replace('.', "")] {
             assert!(matches!(without_jwts(&other), Cow::Borrowed(shown) if shown == other));
         }
     }

@@ -23,10 +23,15 @@ use crate::protocol::terms::AcquireTerms;
 pub fn directory_of(address: &str) -> Result<Option<PathBuf>, EndpointError> {
     let Some(rest) = address.trim().strip_prefix("file:") else { return Ok(None) };
     let path = Path::new(rest.strip_prefix("//").unwrap_or(rest));
-    let why = "after file:// one absolute path is needed, without commas";
     let shown = without_jwts(address);
-    let wrong = || EndpointError { text: shown.to_string(), why: why.to_owned() };
-    if path.is_absolute() && !rest.contains(',') && shown == address { Ok(Some(path.to_owned())) } else { Err(wrong()) }
+    let why = if shown != address {
+        "a JWT belongs in LOCKSTEAD_KEY"
+    } else if !path.is_absolute() || rest.contains(',') {
+        "after file:// one absolute path is needed, without commas"
+    } else {
+        return Ok(Some(path.to_owned()));
+    };
+    Err(EndpointError { text: shown.into_owned(), why: why.to_owned() })
 }
 
 /// Takes a lock in a file of `directory`, as the request says. Returns its name too.
