@@ -141,7 +141,8 @@ def test_a_node_accepts_the_file_of_each_kind_of_issuer(
         "keys.json": run("kubectl", "get", "--raw=/openid/v1/jwks").stdout,
         "ci.pem": nodes.certificates.ca.read_text(),
     }
-    values = {"issuers": [*others, common | {"name": "pods", "thisCluster": True}], "issuerFiles": files}
+    pods = common | {"name": "pods", "iss": "https://kubernetes.example", "thisCluster": True}
+    values = {"issuers": [*others, pods], "issuerFiles": files}
     (tmp_path / "values.json").write_text(json.dumps(values))
     release = install(api, f"kinds-{helm}", f"--values={tmp_path / 'values.json'}", helm=helm)
 
