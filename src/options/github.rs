@@ -3,16 +3,16 @@
 //! Such a JWT lasts five minutes, so a thread fetches a new one every minute. A 401 causes no fetch: the client repeats a
 //! refused request whenever its key has changed, and would never stop.
 //!
-//! An expired JWT still keeps the locks that are held, but one that the nodes refuse does not. So the nodes see each new JWT
-//! before it replaces the last one.
+//! An expired JWT still keeps the locks that are held, but one that the nodes refuse does not. So the nodes vote on each new
+//! JWT, and the last one stays if most are against it. One outdated node has no veto, or a waiter would run out of JWTs.
 
 use std::env;
 use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
-use futures::stream::{FuturesUnordered, StreamExt as _};
+use futures::future::join_all;
 use lockstead_client::api::{ErrorCode, Secret};
-use lockstead_client::{CallError, Client, ClientConfig, Credentials, Endpoint, Key};
+use lockstead_client::{CallError, Client, ClientConfig, Credentials, Endpoint, Key, Refusal};
 use lockstead_server::fetch;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -105,7 +105,12 @@ impl Source {
 
     async fn refresh(&self, nodes: &[Endpoint], credentials: &Credentials) -> Result<(), String> {
         let jwt = self.jwt().await.map_err(|why| format!("GitHub gave it no new one: {why}"))?;
-        check(nodes, credentials.with_key(&jwt).map_err(|error| error.why)?).await?;
+        let with_new = credentials.with_key(&jwt).map_err(|error| error.why)?;
+        let votes = join_all(nodes.iter().map(|node| vote_of(node, credentials, &with_new))).await;
+        let (accepted, mut refused): (Vec<_>, Vec<_>) = votes.into_iter().flatten().partition(Result::is_ok);
+        if refused.len() > accepted.len() {
+            return refused.swap_remove(0);
+        }
         credentials.replace_key(&jwt).map_err(|error| error.why)
     }
 
@@ -117,22 +122,26 @@ impl Source {
     }
 }
 
-/// Fails if the nodes refuse a JWT, or lack its signing key. If one accepts it, the others are outdated, and must not keep a
-/// waiter from its next JWT. If none answers, nothing is known against it.
-async fn check(nodes: &[Endpoint], credentials: Credentials) -> Result<(), String> {
-    let client = Client::new(nodes.to_vec(), ClientConfig { timeout: CHECK_TIME_MAX, credentials });
-    let mut checks: FuturesUnordered<_> = nodes.iter().map(|node| client.whoami_at(node, CHECK_TIME_MAX)).collect();
-    let mut verdict = Ok(());
-    while let Some(checked) = checks.next().await {
-        match checked {
-            Ok(_) => return Ok(()),
-            Err(CallError::BadRequest(refusal))
-                if matches!(refusal.code(), ErrorCode::Unauthenticated | ErrorCode::CatchingUp) =>
-            {
-                verdict = Err(format!("no node accepts the new one: {}", refusal.message()));
-            }
-            Err(_) => {}
-        }
+/// A node's vote on the new JWT: `Err` with the reason if it refuses that JWT or lacks its signing key.
+///
+/// A node that doesn't answer has no vote. Nor has one that can't check the last JWT either.
+async fn vote_of(node: &Endpoint, with_last: &Credentials, with_new: &Credentials) -> Option<Result<(), String>> {
+    let Err(refusal) = sign_in_at(node, with_new).await? else { return Some(Ok(())) };
+    let is_undecided = |refusal: &Refusal| refusal.code() == ErrorCode::CatchingUp;
+    let is_against = if is_undecided(&refusal) {
+        !sign_in_at(node, with_last).await.is_some_and(|last| last.as_ref().is_err_and(is_undecided))
+    } else {
+        refusal.code() == ErrorCode::Unauthenticated
+    };
+    is_against.then(|| Err(format!("{node} does not accept the new one: {}", refusal.message())))
+}
+
+/// `None` if the node doesn't answer.
+async fn sign_in_at(node: &Endpoint, credentials: &Credentials) -> Option<Result<(), Refusal>> {
+    let config = ClientConfig { timeout: CHECK_TIME_MAX, credentials: credentials.clone() };
+    match Client::new(vec![node.clone()], config).whoami_at(node, CHECK_TIME_MAX).await {
+        Ok(_) => Some(Ok(())),
+        Err(CallError::BadRequest(refusal)) => Some(Err(refusal)),
+        Err(_) => None,
     }
-    verdict
 }
