@@ -8,6 +8,8 @@ pub const JWT_PREFIX: &str = "eyJ";
 pub const JWT_BYTES_MAX: usize = 8_192;
 /// No signed JWT is shorter.
 const JWT_BYTES_MIN: usize = 64;
+/// What a JWT's payload begins with: `{` and a quote, a space or a line end, in base64.
+const PAYLOAD_PREFIXES: [&str; 4] = [JWT_PREFIX, "eyA", "ewo", "ew0"];
 
 /// Replaces each JWT in a message by `(a JWT)`. It borrows the message if that has none.
 ///
@@ -16,8 +18,9 @@ const JWT_BYTES_MIN: usize = 64;
 pub fn without_jwts(message: &str) -> Cow<'_, str> {
     let words = message.split(|letter: char| !letter.is_ascii_alphanumeric() && !matches!(letter, '-' | '_' | '.'));
     let from_prefix = words.filter_map(|word| word.find(JWT_PREFIX).map(|start| &word[start..]));
-    // The payload is a JSON object too. That tells a JWT from a name like `acme.SurveyJob.1`.
-    let has_payload = |word: &str| word.split('.').nth(1).is_some_and(|payload| payload.starts_with(JWT_PREFIX));
+    // The payload tells a JWT from a name like `acme.SurveyJob.1`.
+    let is_payload = |part: &str| PAYLOAD_PREFIXES.iter().any(|prefix| part.starts_with(prefix));
+    let has_payload = |word: &str| word.split('.').nth(1).is_some_and(is_payload);
     let jwts = from_prefix.filter(|word| word.len() >= JWT_BYTES_MIN && has_payload(word));
     jwts.fold(message.into(), |shown, jwt| shown.replacen(jwt, "(a JWT)", 1).into())
 }
@@ -31,6 +34,7 @@ mod tests {
         let jwt = format!("eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhIn0.{}", "a-_9".repeat(21));
         let message = format!("\"https://{jwt}:443\", /etc/{jwt}/é and \\n{jwt}0");
         assert_eq!(without_jwts(&message), "\"https://(a JWT):443\", /etc/(a JWT)/é and \\n(a JWT)");
+        assert_eq!(without_jwts(&jwt.replace(".eyJ", ".ewo")), "(a JWT)", "an indented payload");
         for other in [format!("acme.SurveyJob.remind.{}", "0".repeat(64)), jwt.replace('.', "")] {
             assert!(matches!(without_jwts(&other), Cow::Borrowed(shown) if shown == other));
         }
