@@ -2,8 +2,9 @@
 //!
 //! An expired JWT may still keep or end a hold, if the request has a secret of that hold: the lock's token, or the ID of a
 //! step. Such a secret proves an earlier sign-in. So an issuer's outage ends no held lock. An owner, a fence and a request
-//! ID of the caller's choice are no secrets. The same goes for a JWT that is not valid yet, so that clocks which are set back
-//! end no held lock either.
+//! ID of the caller's choice are no secrets.
+//!
+//! A JWT that is not valid yet has the rights of an expired one, so that clocks which are set back end no held lock either.
 
 use std::sync::Arc;
 
